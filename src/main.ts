@@ -12,7 +12,7 @@ process.on('warning', (warning) => {
 const GRACE_MS = 5_000;
 /**
  * The process exits this long after its controller has stopped, or its command has ended. Work that was abandoned on a
- * silent node would retry for minutes, and a call to a hung disk may never return.
+ * silent node or store would retry for minutes, and a call to a hung disk may never return.
  */
 const LINGER_MS = 2_000;
 
@@ -97,13 +97,13 @@ async function main(): Promise<number> {
   process.off('SIGTERM', onSignal);
   setTimeout(() => {
     // The empty write waits for the output that is still buffered.
-    if (isController || isWaitingForDisk()) process.stdout.write('', () => exit(code));
+    if (isController || isWaitingFor('FSReq') || isWaitingFor('TCPSocket')) process.stdout.write('', () => exit(code));
   }, LINGER_MS).unref();
   return code;
 }
 
-function isWaitingForDisk(): boolean {
-  return process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
+function isWaitingFor(resource: 'FSReq' | 'TCPSocket'): boolean {
+  return process.getActiveResourcesInfo().some((name) => name.startsWith(resource));
 }
 
 /**
@@ -111,7 +111,7 @@ function isWaitingForDisk(): boolean {
  * call. `execve` ends such threads by replacing the process with a program that only exits.
  */
 function exit(code: number): never {
-  if (isWaitingForDisk())
+  if (isWaitingFor('FSReq'))
     process.once('exit', () =>
       process.execve?.(process.execPath, [process.execPath, '-e', `process.exit(${code})`], {}),
     );

@@ -147,9 +147,13 @@ export class SftpConnection {
   async close(): Promise<void> {
     if (this.#idleTimer !== null) clearTimeout(this.#idleTimer);
     this.#idleTimer = null;
-    const session = await this.#session?.catch(() => null);
+    const closing = this.#session;
     this.#session = null;
-    if (session) this.#endSession(session, new TransientError('the connection was closed'));
+    // A connection that is still being opened is ended later, because a server that hangs would delay the caller.
+    void closing?.then(
+      (session) => this.#endSession(session, new TransientError('the connection was closed')),
+      () => {},
+    );
   }
 
   async #getSession(signal: AbortSignal | undefined): Promise<Session> {

@@ -5,6 +5,7 @@ import { readdir, utimes, writeFile } from 'node:fs/promises';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { RemoteStore } from '../../../../src/adapters/archive/remote/remote-store.ts';
 import type { SftpConfig } from '../../../../src/adapters/archive/sftp/sftp-connection.ts';
+import { SftpConnection } from '../../../../src/adapters/archive/sftp/sftp-connection.ts';
 import { parseKnownHosts, pinHostKey } from '../../../../src/adapters/archive/sftp/sftp-host-key.ts';
 import { SftpObjects } from '../../../../src/adapters/archive/sftp/sftp-objects.ts';
 import { encodeManifest } from '../../../../src/core/archive/manifest.ts';
@@ -210,6 +211,25 @@ describe('the sftp store', () => {
     double.offersSftp = true;
     await new Promise((resolve) => setTimeout(resolve, RETRY.deadlineMs));
     expect(await store.list()).toEqual([]);
+  });
+
+  it('closes without waiting for a connection that is still being opened', async () => {
+    const connection = new SftpConnection(
+      {
+        host: '127.0.0.1',
+        port: 1,
+        username: 'backup',
+        hostKeys: () => new Promise(() => {}),
+        login: async () => ({}),
+      },
+      60_000,
+    );
+    const stop = new AbortController();
+    const request = connection.request(() => {}, stop.signal).catch(() => 'ended');
+    await new Promise(setImmediate);
+    await connection.close();
+    stop.abort();
+    expect(await request).toBe('ended');
   });
 
   it('lists no archive whose manifest upload failed', async () => {
