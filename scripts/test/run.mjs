@@ -60,11 +60,14 @@ await main(async () => {
     process.env.NODE_COMPILE_CACHE ??= path.join(builds, 'compiled');
     const files = await selectFiles(folder);
     const lackingFile = path.join(folder, 'lacking.json');
-    const [checked, engineProblem] = await Promise.all([
+    const steps = [
       suite === 'main' && cliArgs.length === 0 ? runStep('node', ['scripts/test/check.mjs']) : 0,
       setUp(files, engine, lackingFile),
       isResumable || bundle(builds),
-    ]);
+    ];
+    // If one step fails, the others still write to the folder, which must not be removed under them.
+    await Promise.allSettled(steps);
+    const [checked, engineProblem] = await Promise.all(steps);
     // Node.js parses these certificates on every start, and no test leaves the machine, except to run npm.
     process.env.WINDLASS_NPM_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS ?? '';
     delete process.env.NODE_EXTRA_CA_CERTS;

@@ -157,6 +157,16 @@ it('npm test fails if there is an engine and the build of the images breaks', as
   expect(exitCode).toBe(1);
 });
 
+it('npm test lets its other steps end before it removes their folder after a failure', async () => {
+  write('scripts/engine', '#!/bin/sh\n');
+  write('scripts/images', '#!/bin/sh\nexit 1\n');
+  const fill = 'for (let n = 0; n < 5000; n++) writeFileSync(process.argv[2] + "/" + n, "");';
+  write('scripts/build/bundle.mjs', `import { writeFileSync } from 'node:fs';\n${fill}\nconsole.log('bundled');`);
+  const { stdout, stderr } = await runScript('test');
+  expect(stdout, stderr).toBe('bundled');
+  expect(stderr).toBe('the test images cannot be built; `scripts/images` says why');
+});
+
 it.each([
   ['demo', 'SIGINT', 130],
   ['test', 'SIGTERM', 143],
