@@ -7,7 +7,11 @@ import { IS_FULL_SWEEP } from './sweep-mode.ts';
 
 /** Approximate durations in CI, for the files that take about 20 seconds or more. The release suite records its own. */
 const SECONDS: Readonly<Record<string, number>> = {
+  'integration/lasting-troubles.sweep': 670,
   'integration/dashboard.sweep': 440,
+  'integration/full-bucket.sweep': 370,
+  'integration/saves-on-exit': 360,
+  'integration/payload-over-tls': 270,
   'integration/rehearse-isolation.sweep': 275,
   'integration/install.sweep': 271,
   'integration/request-effects.sweep': 400,
@@ -23,7 +27,6 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/auto-quiesce.sweep': 127,
   'integration/restic-on-nodes.sweep': 124,
   'integration/dump-proof.sweep': 120,
-  'integration/lasting-troubles.sweep': 120,
   'integration/life': 110,
   'integration/ask': 108,
   'integration/images.sweep': 105,

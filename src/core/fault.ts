@@ -96,9 +96,9 @@ export const FAULTS = {
     retry: 'manual',
     help: 'if a commit leaves the data behind, revert it, or stop the stack and then move the data; if the data has vanished, restore it or acknowledge the loss',
   },
-  DATABASE_IN_CONTAINER: {
+  DATA_IN_CONTAINER: {
     retry: 'manual',
-    help: 'a new container would not have the database. Copy it out with `docker cp` and mount the copy, or list its path in `x-windlass.disposable` of the service; `--without-data` accepts the loss once',
+    help: 'a new container would not have the database or the uploads. Copy the data out with `docker cp` and mount the copy, or list its path in `x-windlass.disposable` of the service; `--without-data` accepts the loss once',
   },
   BACKUP_INCOMPLETE: {
     retry: 'manual',
@@ -127,6 +127,10 @@ export const FAULTS = {
   SECRET_NOT_OPENED: {
     retry: 'manual',
     help: 'make the reference the whole value of a variable in `vars` of stack.yaml; `--accept-loss` deploys it as text',
+  },
+  SECRET_IN_NAME: {
+    retry: 'manual',
+    help: 'use a variable that is no secret in the name or mount path; `--accept-loss` deploys it, and archives then have the secret in clear',
   },
   DATA_NOT_ADOPTED: {
     retry: 'manual',

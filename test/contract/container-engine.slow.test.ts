@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { Fault } from '../../src/core/fault.ts';
 import { hashProject, hashWithIds } from '../../src/core/render/config-hash.ts';
 import type { EngineEvent, ObservedContainer } from '../../src/core/state/observed.ts';
-import { findLayerDatabases } from '../../src/operations/storage/layer-databases.ts';
+import { findLayerDatabases } from '../../src/operations/storage/layer-data.ts';
 import type { LogLine, ResolveInput } from '../../src/ports/container-engine.ts';
 import { freePort } from '../servers.ts';
 import { realWorld, simWorld, testLabel, type World } from './container-engine-harness.ts';

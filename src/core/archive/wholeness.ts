@@ -27,7 +27,7 @@ export interface WholenessMarks {
 
 /** The stored reason of an uncovered mount whose data was certainly lost when the backup ran. */
 export const VANISHED = 'vanished';
-/** The stored reason of a database that lies in a container itself. Its `target` is the database's path. */
+/** The stored reason of data that lies in a container itself. Its `target` is the path there. */
 export const IN_CONTAINER = 'in-container';
 
 const KINDS_BY_REASON = new Map<string, ArchiveGap['kind']>([

@@ -1,5 +1,6 @@
 // The places where a service's definition lacks a value, and what a deploy of that definition would take from the service.
 
+import type { FaultCode } from '../fault.ts';
 import { getImageName } from '../images/image-name.ts';
 import { isOutgoingSecret, isSecretName } from '../render/secrets/secret-names.ts';
 import { maskValue } from '../render/secrets/secret-values.ts';
@@ -12,6 +13,15 @@ export const MASKED_VARIABLE = 'a $variable in ';
 
 /** A gap that the deployed version does not have. It either takes a value away, or leaves a secret easy to guess. */
 export type NewGap = ValueGap & { readonly isLoss: boolean };
+
+const INCOMPLETE = { code: 'SECRET_INCOMPLETE', what: 'a blank or shortened secret' } as const;
+const SECRET_GAPS: Partial<Record<ValueGap['kind'], { readonly code: FaultCode; readonly what: string }>> = {
+  reference: { code: 'SECRET_NOT_OPENED', what: 'a secret reference as text' },
+  named: { code: 'SECRET_IN_NAME', what: 'a secret in clear' },
+};
+
+export const getGapCode = ({ isLoss, kind }: NewGap): FaultCode =>
+  isLoss ? 'VALUE_LOST' : (SECRET_GAPS[kind] ?? INCOMPLETE).code;
 
 /** Reads the stored fields of a setting, or the digest of the config or secret that `path` names. */
 function readSetting(service: DesiredService, path: string): readonly string[] {
@@ -140,6 +150,11 @@ export function explainGap(gap: ValueGap): { readonly cause: string; readonly cu
       cause: `a reference of the form ${gap.form} is not resolved there`,
       cure: describeReference(gap.form, gap.path),
     };
+  if (gap.kind === 'named')
+    return {
+      cause: `${formatNameList(gap.variables, 5)} is a part of a name or mount path, which Docker and each archive show to their readers`,
+      cure: 'use a variable that is no secret in the name or path',
+    };
   if (gap.kind === 'emptied') return { cause: `${gap.file} is empty`, cure: `put the values back into ${gap.file}` };
   if (gap.kind === 'dropped')
     return {
@@ -162,7 +177,7 @@ export function describeGaps(gaps: readonly NewGap[]): string {
   const [first] = gaps;
   if (!first) return '';
   const paths = formatNameList([...new Set(gaps.map(({ path }) => path))], 10);
-  const secret = first.kind === 'reference' ? 'a secret reference as text' : 'a blank or shortened secret';
-  const effect = first.isLoss ? `lose the value of ${paths}` : `get ${secret} in ${paths}`;
+  const { what } = SECRET_GAPS[first.kind] ?? INCOMPLETE;
+  const effect = first.isLoss ? `lose the value of ${paths}` : `get ${what} in ${paths}`;
   return `${first.service} would ${effect}, because ${explainGap(first).cause}`;
 }

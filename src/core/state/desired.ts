@@ -246,12 +246,12 @@ export interface Sandbox {
   readonly rehearsal?: { readonly memoryBytes: number };
 }
 
-/** A setting of a service that lacks a value, or has a secret reference as text. It contains no part of a secret. */
+/** A setting of a service that lacks a value, or has a secret in the wrong form or place. It contains no part of one. */
 export type ValueGap = {
   readonly service: string;
   /** As in `fields`, such as `environment.NAME` or `command`. The content of a config is `configs.NAME`. */
   readonly path: string;
-  /** The variables without a value, as they may be printed. */
+  /** The variables at fault, as they may be printed. */
   readonly variables: readonly string[];
   /** Set if the gap is in a secret. It is the salted digest of what the service gets instead. */
   readonly secret?: string;
@@ -266,6 +266,8 @@ export type ValueGap = {
   /** `file` is an `env_file` on the host that no longer has the line of a secret. Only a comparison finds this gap. */
   | { readonly kind: 'dropped'; readonly file: string }
   | { readonly kind: 'reference'; readonly form: string }
+  /** A secret is a part of a name or a mount path, which is stored in clear. */
+  | { readonly kind: 'named' }
 );
 
 export interface TracedValues {

@@ -1,5 +1,6 @@
-// Finds the data that a backup misses although it reads every mount: a database in a container itself, the log of a
-// database file that is mounted alone, and data that has vanished. A manifest lists each as an uncovered mount.
+// Finds the data that a backup misses although it reads every mount: a database or uploads in a container itself, the
+// log of a database file that is mounted alone, and data that has vanished. A manifest lists each as an uncovered
+// mount.
 import { posix } from 'node:path';
 import type { MountCoverage } from '../../core/archive/coverage.ts';
 import { IN_CONTAINER, VANISHED } from '../../core/archive/wholeness.ts';
@@ -22,11 +23,12 @@ import { renderDeclaration } from '../resolve/declaration.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { observeClusterHosts } from '../runtime/swarm/data/task-storage.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-import { formatDisposable, isDisposable, listKeptDatabases } from '../start-check/database-in-container.ts';
+import { formatDisposable, isDisposable, listKeptData } from '../start-check/data-in-container.ts';
 import { recordVanished } from '../start-check/manual-start.ts';
 import { awaitsData, formatLoss } from '../storage/describe-vanished.ts';
 import { examineStorage } from '../storage/examine-storage.ts';
 import { identifyStorage } from '../storage/identify-storage.ts';
+import { describeLayerData } from '../storage/layer-data.ts';
 import { readWatchedData } from '../storage/vanished-data.ts';
 import type { DataLocation } from './capture/data-location.ts';
 import { getNodePaths } from './capture/host-roots.ts';
@@ -49,7 +51,7 @@ interface ServiceContainer {
 }
 
 export interface ContainerData {
-  readonly databases: readonly MountCoverage[];
+  readonly unmounted: readonly MountCoverage[];
   /** Lists the logs that have rows which their database file lacks. Call it before a stopped service starts again. */
   listMissedLogs(): Promise<readonly MountCoverage[]>;
 }
@@ -57,12 +59,12 @@ export interface ContainerData {
 /** Call this before any service stops, because a stop on Swarm deletes the container. */
 export async function inspectContainerData(ctx: OperationContext, query: MissedDataQuery): Promise<ContainerData> {
   const containers = await listServiceContainers(ctx, query);
-  const databases = await Promise.all(containers.map((target) => listContainerDatabases(query, target)));
+  const unmounted = await Promise.all(containers.map((target) => listContainerData(query, target)));
   const looks = await Promise.all(
     containers.flatMap((target) => listLoneFiles(query, target).map((file) => watchLog(query, target, file))),
   );
   return {
-    databases: databases.flat(),
+    unmounted: unmounted.flat(),
     listMissedLogs: async () => (await Promise.all(looks.map((look) => look()))).flat(),
   };
 }
@@ -106,23 +108,23 @@ async function readNewestDeclaration(ctx: OperationContext, { stack }: HookSubje
   return (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks.get(stack.name) ?? stack;
 }
 
-async function listContainerDatabases(
+async function listContainerData(
   { subject, settings }: MissedDataQuery,
   target: ServiceContainer,
 ): Promise<readonly MountCoverage[]> {
   const { service, extension } = target;
-  const found = (await listKeptDatabases(subject, target, extension?.disposable ?? [])).filter(
+  const found = (await listKeptData(subject, target, extension?.disposable ?? [])).filter(
     ({ path }) => !matchesAnyGlob(settings.volumes?.exclude ?? [], { kind: 'anonymous', name: `${service}:${path}` }),
   );
   const paths = found.map(({ path }) => path);
-  return found.map(({ product, path }) => ({
+  return found.map((data) => ({
     service,
-    target: toSafeLine(path),
+    target: toSafeLine(data.path),
     type: 'anonymous-volume',
-    source: `${service}:${toSafeLine(path)}`,
+    source: `${service}:${toSafeLine(data.path)}`,
     status: 'uncovered',
     reason: IN_CONTAINER,
-    detail: `the ${product} database ${toSafeLine(path)} of ${service} is in its container, outside all mounts`,
+    detail: `${describeLayerData(data)} of ${service} is in its container, outside all mounts`,
     help: `commit a mount for it, and the held deploy says how to copy the data there; if it is disposable, ${formatDisposable(service, extension, paths)}`,
   }));
 }

@@ -15,7 +15,7 @@ import { type EvaluatedStack, getEvaluatedStack } from '../resolve/evaluated-sta
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { isRunning, selectRestarted } from '../runtime/compose/select-restart.ts';
 import type { RunStateChange, RunStateRequest } from '../runtime/control-types.ts';
-import { listContainerDatabases } from '../start-check/database-in-container.ts';
+import { listContainerData } from '../start-check/data-in-container.ts';
 import { lookAgain } from '../start-check/look-again.ts';
 
 export interface RestartOptions {
@@ -89,7 +89,7 @@ export async function checkReplacedTasks(
   if (!evaluated) return;
   const changes: Change[] = [];
   for (const service of services) addChangesTo(changes)('recreate', 'requested', { service, name: service });
-  const stakes = await listContainerDatabases(ctx.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
+  const stakes = await listContainerData(ctx.deps, { ...evaluated, diff: { ...evaluated.diff, changes } });
   assertNothingLost(applied.stack, stakes, options);
 }
 
@@ -135,7 +135,7 @@ function selectChanges({ diff, index, resolved }: EvaluatedStack, requested: rea
 }
 
 function assertNothingLost(stack: string, stakes: readonly Stake[], options: RestartOptions): void {
-  const isInContainer = ({ code }: Stake): boolean => code === 'DATABASE_IN_CONTAINER';
+  const isInContainer = ({ code }: Stake): boolean => code === 'DATA_IN_CONTAINER';
   const open = stakes.filter((stake) => !(options.withoutData && isInContainer(stake)));
   const hold = createHoldFault(stack, open);
   if (!hold) return;

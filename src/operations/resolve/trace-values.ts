@@ -8,7 +8,7 @@ import { findUnset, interpolate, type Lookup, markUnset, withoutUnset } from '..
 import { findIncompleteSecret, findSecretReference } from '../../core/render/secrets/incomplete-secrets.ts';
 import { isOutgoingSecret, isSecretName } from '../../core/render/secrets/secret-names.ts';
 import { maskValue } from '../../core/render/secrets/secret-values.ts';
-import { describeGaps, explainGap, MASKED_VARIABLE } from '../../core/start-check/value-gaps.ts';
+import { describeGaps, explainGap, getGapCode, MASKED_VARIABLE } from '../../core/start-check/value-gaps.ts';
 import type { TracedValues, ValueGap } from '../../core/state/desired.ts';
 import { describeUnset } from './check-variables.ts';
 import type { StagedInputs } from './inputs/stage-inputs.ts';
@@ -30,6 +30,12 @@ const NAMED_SETTINGS = ['environment', 'labels', 'build.args', 'deploy.labels'];
 const MERGED_SETTINGS = ['volumes', 'ports', 'devices', 'extra_hosts', 'healthcheck', 'deploy', 'build', 'logging'];
 /** A health check often names a password that only the container has, and a blank one opens nothing there. */
 const SECRET_SETTING = /^(?:environment|(?:deploy\.)?labels|configs|secrets)\.|^(?:command|entrypoint)$/;
+/** Windlass finds containers and data by these settings, so it stores them in clear. */
+const NAMING_SETTINGS = ['image', 'container_name', 'volumes', 'networks'];
+/** A shorter value is a switch or the name of something. */
+const MIN_NAMED_LENGTH = 8;
+/** In a mount, a variable such as `TLS_KEY` or `CLIENT_SECRET=client.json` names the file that has the secret. */
+const namesFile = (name: string, value: string): boolean => /key(?:_\w+)?$/i.test(name) || /[/.]/.test(value);
 /** `${NAME:-}` says that an empty value is fine. */
 const MAY_BE_EMPTY = /\$\{(\w+):?-\}/g;
 
@@ -163,6 +169,35 @@ function listGaps(
   return gaps;
 }
 
+/** Lists the settings in which a secret becomes a part of a name or a mount path. */
+function listNamedSecrets(
+  { definitions }: StagedInputs,
+  project: ComposeProject,
+  { service, salt }: { readonly service: string; readonly salt: string },
+  settings: ReadonlyMap<string, Setting>,
+): ValueGap[] {
+  const { volumes = [], networks = {} } = project.services[service] ?? {};
+  const used: Record<string, readonly unknown[]> = {
+    volumes: volumes.map(({ source }) => source),
+    networks: Object.keys(networks),
+  };
+  return NAMING_SETTINGS.flatMap((path): ValueGap[] => {
+    const names = (used[path] ?? []).flatMap((key) => {
+      const definition = definitions.get(`${path}.${key}`);
+      return definition ? traceSetting(definition.fields['name'], definition.lookup) : [];
+    });
+    const secrets = [settings.get(path) ?? [], names]
+      .flat()
+      .flatMap(({ inputs, traced }) => [...inputs].filter(([, value]) => value && traced.includes(value)))
+      .filter(
+        ([name, value = '']) => isSecretName(name) && value.length >= MIN_NAMED_LENGTH && !namesFile(name, value),
+      );
+    if (secrets.length === 0) return [];
+    const variables = [...new Set(secrets.map(([name]) => name))];
+    return [{ service, path, kind: 'named', variables, secret: maskValue(salt, JSON.stringify(secrets)) }];
+  });
+}
+
 /** `project` is Compose's output, with tokens in place of the references that Windlass resolves. */
 export function traceValues(
   resolution: Resolution,
@@ -179,7 +214,9 @@ export function traceValues(
     for (const { reference, isEmptyOnHost } of inputs.serviceEnvFiles.get(service) ?? [])
       if (isEmptyOnHost)
         gaps.push({ service, path: 'environment', kind: 'emptied', file: reference.path, variables: [] });
-    for (const [path, setting] of traceService(inputs, project, service)) {
+    const settings = traceService(inputs, project, service);
+    gaps.push(...listNamedSecrets(inputs, project, { service, salt }, settings));
+    for (const [path, setting] of settings) {
       gaps.push(...listGaps(resolution, inputs, { service, path }, setting, { salt, programs }));
       const filled = [...setting.inputs].flatMap(([name, traced]) => (isComplete(traced) ? name : []));
       if (filled.length > 0) sources[service] = Object.assign(sources[service] ?? {}, { [path]: filled });
@@ -195,7 +232,7 @@ function warnAboutSecret(resolution: Resolution, gap: ValueGap): void {
   if (!gap.secret || isReported || (resolution.deps.settings.lacksHost && !gap.isInGit)) return;
   const [key = ''] = gap.path.split('.');
   resolution.warn({
-    code: gap.kind === 'reference' ? 'SECRET_NOT_OPENED' : 'SECRET_INCOMPLETE',
+    code: getGapCode({ ...gap, isLoss: false }),
     summary: describeGaps([{ ...gap, isLoss: false }]),
     help: explainGap(gap).cure,
     place: resolution.sources.locate(['services', gap.service, key, getName(gap.path)]) ?? resolution.stack.place,

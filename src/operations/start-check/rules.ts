@@ -6,7 +6,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listCoveredWrites } from '../storage/covered-data.ts';
 import { listArchivedData } from './archived-stack.ts';
-import { listContainerDatabases } from './database-in-container.ts';
+import { listContainerData } from './data-in-container.ts';
 import { listLeftData } from './left-data.ts';
 import { listMissingData } from './missing-data.ts';
 import { listOlderImages } from './older-image.ts';
@@ -27,7 +27,7 @@ const RULES: readonly StartRule[] = [
   listRenamedHosts,
   listLostSettings,
   listValueStakes,
-  listContainerDatabases,
+  listContainerData,
   listSecondServers,
   listOlderImages,
   listArchivedData,

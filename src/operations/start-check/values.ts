@@ -1,9 +1,8 @@
-// Holds a change that would take a value from a service, or give it a secret that anyone can guess.
+// Holds a change that would take a value from a service, or give it a secret that anyone can guess or read.
 
 import type { Change } from '../../core/diff/change.ts';
-import type { FaultCode } from '../../core/fault.ts';
 import type { Stake } from '../../core/start-check/stake.ts';
-import { describeGaps, explainGap, listNewGaps, type NewGap } from '../../core/start-check/value-gaps.ts';
+import { describeGaps, explainGap, getGapCode, listNewGaps, type NewGap } from '../../core/start-check/value-gaps.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { compareSuccessor } from '../takeover/compare-successors.ts';
@@ -26,7 +25,7 @@ export async function listValueStakes(deps: Dependencies, evaluated: EvaluatedSt
   const groups = Map.groupBy(gaps, (gap) => JSON.stringify([gap.service, gap.isLoss, explainGap(gap).cause]));
   return [...groups.values()].flatMap((group) =>
     group.slice(0, 1).map((gap) => ({
-      code: getCode(gap),
+      code: getGapCode(gap),
       services: [gap.service],
       message: describeGaps(group),
       cure: explainGap(gap).cure,
@@ -52,11 +51,6 @@ async function isRunningWith(
   if (!existing || evaluated.applied?.desired.services.some(({ name }) => name === service)) return false;
   const { change } = await compareSuccessor(deps, evaluated, existing);
   return !change.fields.some((field) => field.path === path || field.path.startsWith(`${path}.`));
-}
-
-function getCode({ isLoss, kind }: NewGap): FaultCode {
-  if (isLoss) return 'VALUE_LOST';
-  return kind === 'reference' ? 'SECRET_NOT_OPENED' : 'SECRET_INCOMPLETE';
 }
 
 /** A preview reads no private values, and a file on the host may set any variable. */

@@ -77,7 +77,7 @@ describe('a database in a container', () => {
     ['/srv/app.mv.db', { '/srv/app.mv.db': 'H:2,block:2' }],
   ])('holds an update that would destroy %s', async (path, files) => {
     const fault = await updateWith(files);
-    expect(fault?.code).toBe('DATABASE_IN_CONTAINER');
+    expect(fault?.code).toBe('DATA_IN_CONTAINER');
     expect(fault?.data['cure']).toContain(`\`x-windlass: { disposable: [${path}] }\``);
   });
 
@@ -100,8 +100,8 @@ describe('a database in a container', () => {
 
   it.each([
     ['no rows', '', {}, undefined],
-    ['one row', 'insert into t99 values (1)', {}, 'DATABASE_IN_CONTAINER'],
-    ['rows only in its log', '', { '/app/shop.db-wal': 'x' }, 'DATABASE_IN_CONTAINER'],
+    ['one row', 'insert into t99 values (1)', {}, 'DATA_IN_CONTAINER'],
+    ['rows only in its log', '', { '/app/shop.db-wal': 'x' }, 'DATA_IN_CONTAINER'],
   ])('judges a SQLite file with many tables and %s', async (_name, insert, more, code) => {
     const tables = Array.from({ length: 100 }, (_, index) => `create table t${index}(a_long_column_name text);`);
     const fault = await updateWith({ '/app/shop.db': createSqlite(tables.join('') + insert), ...more });
@@ -110,7 +110,7 @@ describe('a database in a container', () => {
 
   it.each([
     ['only got another owner', { modifiedAtMs: -5_000 }, undefined],
-    ['was written to', {}, 'DATABASE_IN_CONTAINER'],
+    ['was written to', {}, 'DATA_IN_CONTAINER'],
   ])('judges a database from the image that %s', async (_name, time, code) => {
     expect((await updateWith(DATABASE, APP, { isInImage: true, ...time }))?.code).toBe(code);
   });
@@ -118,10 +118,41 @@ describe('a database in a container', () => {
   it.each([
     [{}, undefined],
     [{ command: ['redis-server', '--appendonly', 'yes', '--maxmemory-policy', 'allkeys-lru'] }, undefined],
-    [{ command: ['redis-server', '--appendonly', 'yes'] }, 'DATABASE_IN_CONTAINER'],
-    [{ volumes: ['/mistyped'] }, 'DATABASE_IN_CONTAINER'],
+    [{ command: ['redis-server', '--appendonly', 'yes'] }, 'DATA_IN_CONTAINER'],
+    [{ volumes: ['/mistyped'] }, 'DATA_IN_CONTAINER'],
   ])('judges whether a Redis with %j is only a cache', async (settings, code) => {
     expect((await updateWith({ '/data/dump.rdb': REDIS }, { image: 'redis:8', ...settings }))?.code).toBe(code);
+  });
+
+  const LATER = () => ({ modifiedAtMs: sim.clock.nowMs() + 60_000 });
+
+  it.each([
+    ['/app/uploads', '/app/uploads/2027/01/invoice.pdf'],
+    ['/srv/site/media', '/srv/site/media/avatars/7.png'],
+    ['/opt/app/public/user_uploads', '/opt/app/public/user_uploads/a3f9'],
+    ['/var/www/storage/app', '/var/www/storage/app/public/photo.jpg'],
+    ['/app/static/uploads', '/app/static/uploads/photo.jpg'],
+  ])('holds an update that would destroy the uploads in %s', async (folder, file) => {
+    const fault = await updateWith({ [file]: 'x' }, APP, LATER());
+    expect(fault?.code).toBe('DATA_IN_CONTAINER');
+    expect(fault?.message).toContain(`the folder of uploads ${folder},`);
+    expect(fault?.data['cure']).toContain(`docker cp shop-app-1:${folder}/. `);
+    push('shop', { app: { ...UPDATED, 'x-windlass': { disposable: [folder] } } });
+    expect(await findHold()).toBeUndefined();
+  });
+
+  it.each([
+    ['temporary uploads', { '/tmp/uploads/part': 'x', '/app/media/cache/thumb.png': 'x' }, LATER],
+    ['placeholders', { '/app/uploads/.htaccess': 'x', '/app/uploads/index.html': 'x', '/app/uploads/a': '' }, LATER],
+    ['built files', { '/app/build/static/media/logo.svg': 'x', '/app/static/admin/media/a.png': 'x' }, LATER],
+    ['files that the start copies', { '/app/uploads/sample.png': 'x' }, () => ({})],
+    ['files from the image', { '/app/uploads/sample.png': 'x' }, () => ({ ...LATER(), isInImage: true })],
+  ])('does not take %s for uploads', async (_name, files, more) => {
+    await deploy('shop', { app: APP });
+    const { createdAtMs } = sim.world.container('shop-app-1');
+    write(files, 'shop-app-1', { modifiedAtMs: createdAtMs, ...more() });
+    push('shop', { app: UPDATED });
+    expect(await findHold()).toBeUndefined();
   });
 
   it('does not take a mounted database for one in the container', async () => {
@@ -131,7 +162,7 @@ describe('a database in a container', () => {
   it('finds a database among thousands of other files', async () => {
     const uploads = Array.from({ length: 3_000 }, (_, index) => [`/app/files/${index}`, 'x']);
     const fault = await updateWith({ ...Object.fromEntries(uploads), '/srv/orders': SQLITE });
-    expect(fault?.code).toBe('DATABASE_IN_CONTAINER');
+    expect(fault?.code).toBe('DATA_IN_CONTAINER');
   });
 
   it('holds whatever `onDataLeft` says, looks once, and lets `--without-data` through', async () => {
@@ -140,7 +171,7 @@ describe('a database in a container', () => {
     write(DATABASE);
     const looks = vi.spyOn(sim.world.engine.layers, 'get');
     push('shop', { app: UPDATED }, {}, 'onDataLeft: allow');
-    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+    expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
     looks.mockClear();
     await findHold();
     expect(looks).toHaveBeenCalledTimes(1);
@@ -174,7 +205,7 @@ describe('a database in a container', () => {
     push('shop', { app: { ...APP, volumes: [`${folder}:/app/data`] } });
     expect((await findHold())?.data['cure']).toContain(`\`docker cp shop-app-1:/app/data/. ${folder}\``);
     writeFileSync(join(folder, 'shop.db'), SQLITE);
-    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+    expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
     write(DATABASE, 'shop-app-1', { modifiedAtMs: Date.now() - 60_000 });
     expect(await findHold()).toBeUndefined();
   });
@@ -193,7 +224,7 @@ describe('a database in a container', () => {
     write(DATABASE, 'shop-app-1', {}, attic);
     attic.stop('shop-app-1');
     push('shop', { app: UPDATED }, {}, 'node: attic');
-    expect((await run('plan -o json')).out).toContain('DATABASE_IN_CONTAINER');
+    expect((await run('plan -o json')).out).toContain('DATA_IN_CONTAINER');
   });
 
   it('holds nothing if the engine does not answer', async () => {
@@ -204,7 +235,7 @@ describe('a database in a container', () => {
 
   it.each([
     ['before it has found anything', {}, undefined],
-    ['after it has found a database', DATABASE, 'DATABASE_IN_CONTAINER'],
+    ['after it has found a database', DATABASE, 'DATA_IN_CONTAINER'],
   ])('judges a look whose time is up %s', async (_name, files, code) => {
     await deploy('shop', { app: APP });
     write({ ...files, '/srv/slow': SQLITE });
@@ -229,7 +260,7 @@ describe('a database in a container', () => {
     sim.deps.store.deleteApplied('shop');
     expect(await findHold()).toBeUndefined();
     push('shop', { app: { ...APP, environment: { A: 'a' } } });
-    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+    expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
   });
 
   it.each(['compose', 'swarm'])(
@@ -243,7 +274,7 @@ describe('a database in a container', () => {
       write(DATABASE, runtime === 'swarm' ? sim.world.addExternalContainer('shop_app.1') : 'shop-app-1');
       sim.world.clearCalls();
       const { err } = await run('stack restart shop app --recreate');
-      expect(err).toContain('DATABASE_IN_CONTAINER');
+      expect(err).toContain('DATA_IN_CONTAINER');
       expect(err).toContain('`windlass stack restart shop app --recreate --without-data`');
       expect(sim.world.mutatingCalls()).toEqual([]);
       expect((await run('stack restart shop app --recreate --without-data')).code).toBe(0);
@@ -257,12 +288,12 @@ describe('a database in a container', () => {
     vi.spyOn(sim.world.engine, 'nextId').mockReturnValueOnce(task!.Status.ContainerStatus!.ContainerID!);
     write(DATABASE, sim.world.addExternalContainer('shop_app.1'));
     push('shop', { app: UPDATED }, {}, 'runtime: swarm');
-    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+    expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
   });
 
   it.each([
     ['only a log', { '/app/server.log': 'started' }, undefined],
-    ['a database', DATABASE, 'DATABASE_IN_CONTAINER'],
+    ['a database', DATABASE, 'DATA_IN_CONTAINER'],
   ])('judges a heal that replaces a container with %s', async (_name, files, code) => {
     await deploy('shop', { vpn: APP, app: { ...APP, network_mode: 'service:vpn' } });
     const { id } = sim.world.container('shop-app-1');
@@ -287,7 +318,7 @@ describe('a database in a container', () => {
     await deploy('shop', { app: APP });
     write(DATABASE);
     push('shop', { server: APP });
-    expect((await findHold())?.code).toBe('DATABASE_IN_CONTAINER');
+    expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
     await deploy('shop', { server: { ...APP, 'x-windlass': { disposable: ['/app/data'] } } });
   });
 

@@ -52,6 +52,16 @@ async function readHold() {
   return evaluation?.kind === 'refused' ? evaluation.fault : null;
 }
 
+function useVault() {
+  const redactor = { add: sim.deps.hide };
+  const identity = openAgeIdentity({ directory: sim.dir, redactor });
+  const vault = openVault({ directory: sim.dir, clock: sim.clock, redactor, identity });
+  onTestFinished(() => vault.close());
+  sim.deps = { ...sim.deps, vault };
+  sim.ctx = new OperationContext(sim.deps);
+  return vault;
+}
+
 /** Leaves the record of the last deploy as the release 0.8.0 wrote it. */
 function forgetTracedValues(): void {
   const applied = sim.deps.store.applied('shop')!;
@@ -259,6 +269,15 @@ describe('a first install', () => {
     ['SECRET_NOT_OPENED', { web: 'environment: { ADMIN_PASSWORD: "@secret(32,alnum)!" }' }],
     ['SECRET_NOT_OPENED', { web: 'environment: { A: "${A}" }', env: 'A=ref+vault://admin' }],
     ['SECRET_NOT_OPENED', { web: 'env_file: .env', tracked: 'DB_PASSWORD=op://Production/shop/password' }],
+    ['SECRET_IN_NAME', { web: 'volumes: ["./site:/www/${SHARE_TOKEN}"]', env: 'SHARE_TOKEN=x7Horse42battery' }],
+    [
+      'SECRET_IN_NAME',
+      {
+        web: 'volumes: [d:/d]',
+        top: 'volumes: { d: { name: "d-${APP_SECRET}" } }',
+        env: 'APP_SECRET=x7Horse42battery',
+      },
+    ],
     [
       'SECRET_NOT_OPENED',
       { web: 'command: "run ${A}"', stack: 'vars: { A: "db://app:ref+env://WINDLASS_SECRET_A@db" }' },
@@ -282,10 +301,23 @@ describe('a first install', () => {
     { web: 'environment: { DB_PASSWORD: "x7$$Horse", TOKEN: "${A}" }', env: "A='x7$Horse'" },
     { web: 'environment: { DATABASE_URL: "postgres://app:long-enough@${HOST}:${PORT}/app" }' },
     { web: 'healthcheck: { test: "redis-cli -a $REDIS_PASSWORD ping" }' },
+    { web: 'volumes: ["./certs/${DOMAIN}:/certs"]', env: 'DOMAIN=shop-example' },
+    {
+      web: 'volumes: ["./keys/${SSH_KEY}:/a", "./${CLIENT_SECRET}:/b"]',
+      env: 'SSH_KEY=id_ed25519\nCLIENT_SECRET=client.json',
+    },
+    { web: 'volumes: ["./data:/var/lib/postgresql"], environment: [DB_PASSWORD]', env: 'DB_PASSWORD=postgresql' },
+    { web: 'container_name: "web${API_TOKEN:+-api}"', env: 'API_TOKEN=x7Horse42battery' },
     { web: 'env_file: .env, environment: { DB_PASSWORD: complete }', env: 'DB_PASSWORD=x7$Horse' },
   ])('is not held for %j', async (version) => {
     declare(version);
     expect(await readHold()).toBeNull();
+  });
+
+  it('is held for a generated secret in the name of a container', async () => {
+    useVault();
+    declare({ web: 'container_name: "web-${DB_PASSWORD}"', stack: 'vars: { DB_PASSWORD: "@secret!" }' });
+    expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME', message: expect.stringContaining('DB_PASSWORD') });
   });
 
   it('shows the line that generates a secret, and fails a pull request that writes the marker elsewhere', async () => {
@@ -293,6 +325,22 @@ describe('a first install', () => {
     const { data } = (await readHold())!;
     expect(sim.deps.redact(String(data['cure']))).toContain('ADMIN_PASSWORD: "@secret!"');
     expect(data['editable']).toHaveLength(1);
+  });
+
+  it.each([
+    ['this release', () => {}],
+    ['an earlier release', forgetTracedValues],
+  ])('holds a secret in a mount path only once, and not if %s has deployed it', async (_name, age) => {
+    const env = 'SHARE_TOKEN=x7Horse42battery';
+    await deploy({ web: 'volumes: ["/www/files"]', env });
+    age();
+    const web = 'volumes: ["/www/files", "/www/${SHARE_TOKEN}"]';
+    declare({ web, env });
+    expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME' });
+    await deploy({ web, env });
+    age();
+    declare({ web: `${web}, user: "1"`, env });
+    expect(await readHold()).toBeNull();
   });
 
   it('is not held for a secret that the running container has blank already', async () => {
@@ -417,12 +465,7 @@ describe('a restart that recreates', () => {
   });
 
   it('gives the deployed secret although it was rotated, and leaves the new one to the next deploy', async () => {
-    const redactor = { add: sim.deps.hide };
-    const identity = openAgeIdentity({ directory: sim.dir, redactor });
-    const vault = openVault({ directory: sim.dir, clock: sim.clock, redactor, identity });
-    onTestFinished(() => vault.close());
-    sim.deps = { ...sim.deps, vault };
-    sim.ctx = new OperationContext(sim.deps);
+    const vault = useVault();
     await vault.put('db', 'fleet', PASSWORD);
     await deploy({ web: 'environment: { DB_PASSWORD: "${PW}" }', stack: 'vars: { PW: "ref+vault://db" }' });
     const { id, spec } = sim.world.container('shop-web-1');

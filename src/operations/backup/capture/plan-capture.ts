@@ -239,7 +239,7 @@ export async function listMountCoverage(
     { purpose: 'backup' },
     signal,
   );
-  const { databases } = await inspectContainerData(dataCtx, { subject, settings, capture, signal });
+  const { unmounted } = await inspectContainerData(dataCtx, { subject, settings, capture, signal });
   const unreadable = new Map<string, Verdict | null>();
   for (const { source, location, capture: read } of capture.locations) {
     const obstacle = read && (await payloads?.findReadObstacle(read.source, { signal, exclude: read.exclude }));
@@ -253,7 +253,7 @@ export async function listMountCoverage(
     const mounts = data.mounts.map((mount) => ({ ...mount, isWritable: true }));
     return toMountCoverage(verdict ? { ...data, verdict, mounts } : data);
   });
-  return [...mounted, ...databases];
+  return [...mounted, ...unmounted];
 }
 
 const toMountCoverage = ({ type, mounts, verdict }: DataLocation): readonly MountCoverage[] =>

@@ -63,7 +63,7 @@ export async function readData(
   const isBackup = plan.purpose === 'backup';
   const vanished = isBackup ? await listVanishedMounts(ctx, query, !plan.options.isNested) : [];
   const inContainers = isBackup ? await inspectContainerData(ctx, query) : null;
-  const databases = inContainers?.databases ?? [];
+  const unmounted = inContainers?.unmounted ?? [];
   let logs: readonly MountCoverage[] = [];
   const input: ReadSourcesInput = {
     stack: subject.stack.name,
@@ -85,7 +85,7 @@ export async function readData(
           service,
           `backups pause ${service}, because it would start again without the vanished ${formatLocation(location)}`,
         );
-      for (const { service, detail } of desired.swarm ? databases : [])
+      for (const { service, detail } of desired.swarm ? unmounted : [])
         warnings.set(service, `backups pause ${service}, because a stop on Swarm deletes its container: ${detail}`);
       return warnings;
     },
@@ -112,7 +112,7 @@ export async function readData(
   );
   // A cancellation ends the wait for the services, so their health is unknown.
   if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
-  const mounts = [...(read.result.mounts ?? []), ...vanished, ...databases, ...logs];
+  const mounts = [...(read.result.mounts ?? []), ...vanished, ...unmounted, ...logs];
   return { manifest: { ...read.result, mounts }, restartFault: read.restartFault };
 }
 

@@ -1,22 +1,28 @@
-// Finds the databases that lie in a container itself, outside its mounts, and so end with it.
+// Finds the databases and uploads that lie in a container itself, outside its mounts, and so end with it.
 import { posix } from 'node:path';
 import { findDatabaseFolder, findFormat, HEADER_BYTES, isDispensablePath } from '../../core/databases/file-formats.ts';
+import { toSafeLine } from '../../core/escape-text.ts';
 import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import { findUploadFolder } from '../../core/storage/upload-folders.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
 
 /** The engine needs some milliseconds for each file, and an application may have written thousands. */
 const MAX_FILES_READ = 200;
+const MAX_UPLOADS_READ = 50;
+/** What a container writes this soon after its start is a part of its set-up, which the next container repeats. */
+const SET_UP_MS = 1000;
 /** A larger database is not read to see whether it is empty. */
 const MAX_EMPTY_BYTES = 4 * 1024 * 1024;
 const LIKELY_NAME = /db|sqlite|data|store|bolt|h2/i;
 const UNLIKELY_NAME =
   /\.(?:py[co]?|[cm]?js|map|css|html?|php|rb|class|jar|so|mo|pem|crt|conf|log|pid|png|jpe?g|svg|gz)$/i;
 
-export interface LayerDatabase {
-  readonly product: string;
-  /** The database's file or folder. */
+export interface LayerData {
+  /** That of a database, and null for uploads. */
+  readonly product: string | null;
+  /** The file or folder. */
   readonly path: string;
   /** The file by which it was recognised. */
   readonly marker: string;
@@ -24,16 +30,21 @@ export interface LayerDatabase {
   readonly owner: string | undefined;
 }
 
+type ReadFile = (path: string, maxBytes: number) => ReturnType<ContainerEngine['readFileStart']>;
+
+export const describeLayerData = ({ product, path }: LayerData): string =>
+  product ? `the ${product} database ${toSafeLine(path)}` : `the folder of uploads ${toSafeLine(path)}`;
+
 /**
- * Yields each database as it is found, so that a caller whose time is up has the ones before. It skips caches, logs,
+ * Yields the data as it is found, so that a caller whose time is up has what came before. It skips caches, logs,
  * empty databases, and the files of the image that the container has not written to.
  */
-export async function* findLayerDatabases(
+export async function* findLayerData(
   engine: ContainerEngine,
-  { id, mounts, createdAtMs }: Pick<ObservedContainer, 'id' | 'mounts' | 'createdAtMs'>,
+  { id, mounts, createdAtMs, detail }: Pick<ObservedContainer, 'id' | 'mounts' | 'createdAtMs' | 'detail'>,
   signal: AbortSignal,
   isIgnored: (path: string) => boolean = () => false,
-): AsyncGenerator<LayerDatabase> {
+): AsyncGenerator<LayerData> {
   const changes = await engine.listChangedPaths(id, signal);
   const paths = new Set(changes.map(({ path }) => path));
   const siblings = Map.groupBy(paths, (path) => posix.dirname(path));
@@ -50,13 +61,13 @@ export async function* findLayerDatabases(
     return tier * paths.size + (siblings.get(posix.dirname(path))?.length ?? 0);
   };
   // A file may vanish or be replaced while it is read, which says nothing about the others.
-  const read = (path: string, maxBytes: number) =>
+  const read: ReadFile = (path, maxBytes) =>
     engine.readFileStart(id, path, maxBytes, signal).catch(ignoreCodes('ENGINE_REFUSED'));
   const judged: string[] = [];
   let readCount = 0;
   for (const { path, isAdded, layout } of files.sort((a, b) => rank(a) - rank(b))) {
     if (judged.some((folder) => isWithin(path, folder))) continue;
-    if (++readCount > MAX_FILES_READ) return;
+    if (++readCount > MAX_FILES_READ) break;
     const file = await read(path, HEADER_BYTES);
     if (!file || file.sizeBytes === 0) continue;
     const { owner } = file;
@@ -77,5 +88,29 @@ export async function* findLayerDatabases(
       const whole = format.isEmpty && file.sizeBytes <= MAX_EMPTY_BYTES ? await read(path, MAX_EMPTY_BYTES) : null;
       if (!whole || !format.isEmpty?.(whole.bytes)) yield { product: format.product, path, marker: path, owner };
     }
+  }
+  const added = files.flatMap(({ path, isAdded }) => (isAdded ? path : []));
+  const startedAtMs = Date.parse(detail?.startedAt ?? '');
+  const isSetUp = (atMs: number): boolean =>
+    [createdAtMs, startedAtMs].some((sinceMs) => Math.abs(atMs - sinceMs) <= SET_UP_MS) || atMs < createdAtMs;
+  yield* findUploads(added, read, isSetUp);
+}
+
+/** The marker of a folder is the newest file that was read, so that a copy from before that file does not pass for whole. */
+async function* findUploads(
+  paths: readonly string[],
+  read: ReadFile,
+  isSetUp: (atMs: number) => boolean,
+): AsyncGenerator<LayerData> {
+  for (const [folder, files] of Map.groupBy(paths, findUploadFolder)) {
+    if (folder === null) continue;
+    let newest: (LayerData & { readonly atMs: number }) | undefined;
+    // Many applications name their folders by date.
+    for (const marker of files.sort().slice(-MAX_UPLOADS_READ)) {
+      const file = await read(marker, 0);
+      if (file?.sizeBytes && !isSetUp(file.modifiedAtMs) && file.modifiedAtMs >= (newest?.atMs ?? 0))
+        newest = { product: null, path: folder, marker, owner: file.owner, atMs: file.modifiedAtMs };
+    }
+    if (newest) yield newest;
   }
 }

@@ -1,4 +1,4 @@
-// Holds a change that replaces a container in which a database lies, outside all mounts.
+// Holds a change that replaces a container in which a database or uploads lie, outside all mounts.
 import { posix } from 'node:path';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import { isCacheOrIndex } from '../../core/databases/products.ts';
@@ -19,13 +19,13 @@ import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import { renderDeclaration } from '../resolve/declaration.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { findLayerDatabases, type LayerDatabase } from '../storage/layer-databases.ts';
+import { describeLayerData, findLayerData, type LayerData } from '../storage/layer-data.ts';
 import { isRestoring, replacesTasks } from '../storage/review-deploy.ts';
 import { observeOtherNodes } from '../storage/swarm-nodes.ts';
 import { listNewNames } from './empty-start.ts';
 
 const LOOK_TIMEOUT_MS = 15_000;
-/** How long a container without databases is not looked into again, while its change waits for something else. */
+/** How long a container without data is not looked into again, while its change waits for something else. */
 const CLEAN_FOR_MS = 5 * 60_000;
 /** A container of a failed deploy that has been up for this long has served after all. */
 const SERVED_AFTER_MS = 60 * 60_000;
@@ -45,7 +45,7 @@ interface Look {
   /** What the look depended on, apart from the container's files. */
   readonly inputs: string;
   readonly atMs: number;
-  readonly found: readonly LayerDatabase[];
+  readonly found: readonly LayerData[];
 }
 
 /** The last looks of each controller, by stack. */
@@ -53,7 +53,7 @@ const LOOKS = new WeakMap<Dependencies['state'], Map<string, readonly Look[]>>()
 
 const toUnknown = (error: unknown): 'unknown' => ignoreFault(error) ?? 'unknown';
 
-export async function listContainerDatabases(deps: Dependencies, evaluated: EvaluatedStack): Promise<Stake[]> {
+export async function listContainerData(deps: Dependencies, evaluated: EvaluatedStack): Promise<Stake[]> {
   const { name, stack, snapshot, resolved } = evaluated;
   if (isRollingBack(evaluated) || isRestoring(deps, evaluated)) return [];
   const replaced = (await listReplaced(deps, evaluated)).filter((target) => hasServed(deps, evaluated, target));
@@ -137,12 +137,12 @@ function hasServed(
   );
 }
 
-/** Lists the first of the container's databases that are neither disposable nor a cache, as far as the engine answers. */
-export async function listKeptDatabases(
+/** Lists the first of the container's databases and uploads that are neither disposable nor a cache, as far as the engine answers. */
+export async function listKeptData(
   stack: Pick<EvaluatedStack, 'resolved'>,
   target: Replaced,
   disposable: readonly string[],
-): Promise<readonly LayerDatabase[]> {
+): Promise<readonly LayerData[]> {
   const found = (await lookInto(target, '', disposable, undefined))?.found ?? [];
   const isCache = found.some(({ product }) => product === 'Redis') && (await isOnlyCache(stack, target));
   return found.filter(({ product }) => product !== 'Redis' || !isCache).slice(0, MAX_SHOWN);
@@ -172,16 +172,16 @@ async function lookInto(
   const signal = AbortSignal.timeout(LOOK_TIMEOUT_MS);
   const inputs = JSON.stringify([digest, disposable]);
   if (last?.inputs === inputs) {
-    const isThere = async ({ marker }: LayerDatabase): Promise<boolean> =>
+    const isThere = async ({ marker }: LayerData): Promise<boolean> =>
       (await engine.readFileStart(container.id, marker, 0, signal).catch(toUnknown)) !== null;
     if (last.found.length === 0 && clock.nowMs() - last.atMs < CLEAN_FOR_MS) return last;
     if (last.found.length > 0 && (await Promise.all(last.found.slice(0, MAX_SHOWN).map(isThere))).every(Boolean))
       return last;
   }
   const isIgnored = (path: string): boolean => isDisposable(disposable, path);
-  const found: LayerDatabase[] = [];
+  const found: LayerData[] = [];
   try {
-    for await (const database of findLayerDatabases(engine, container, signal, isIgnored)) found.push(database);
+    for await (const database of findLayerData(engine, container, signal, isIgnored)) found.push(database);
   } catch (error) {
     if (!signal.aborted && !(error instanceof Fault)) throw error;
     if (!signal.aborted && found.length === 0) return null;
@@ -202,18 +202,18 @@ async function isOnlyCache(
   return isCacheOrIndex(image) && !isMeantToKeep;
 }
 
-/** Where the new container looks for a database, if it mounts anything there. */
+/** Where the new container looks for the data, if it mounts anything there. */
 interface NewPlace {
   readonly target: string;
   readonly location: Location;
 }
 
-type Loss = LayerDatabase & { readonly place: NewPlace | undefined };
+type Loss = LayerData & { readonly place: NewPlace | undefined };
 
 async function findNewPlace(
   { name, index, resolved }: EvaluatedStack,
   { service }: Replaced,
-  { marker }: LayerDatabase,
+  { marker }: LayerData,
 ): Promise<NewPlace | undefined> {
   const uses = listModelUses(await resolved.project(), { node: getNodeName(name), index });
   return findHoldingMount(
@@ -225,7 +225,7 @@ async function findNewPlace(
 async function hasCopy(
   { resolved }: EvaluatedStack,
   { deps: { engine, hostFiles, payloads }, container }: Replaced,
-  { marker }: LayerDatabase,
+  { marker }: LayerData,
   { target, location }: NewPlace,
 ): Promise<boolean> {
   const relative = posix.relative(target, marker.replace(/-wal$/, ''));
@@ -258,7 +258,7 @@ function describeLoss(
   extension: { readonly disposable?: readonly string[] } | undefined,
 ): Stake {
   const shown = lost.slice(0, MAX_SHOWN);
-  const names = shown.map(({ product, path }) => `the ${product} database ${toSafeLine(path)}`).join(', ');
+  const names = shown.map(describeLayerData).join(', ');
   const copies = shown.map(({ path, marker, place, owner }) => {
     const isFile = path === marker || `${path}-wal` === marker;
     // The folder of a single file also has its logs.
@@ -283,7 +283,7 @@ function describeLoss(
     : `run \`windlass stack stop ${name}\`, ${steps}, then \`windlass resume ${name}\``;
   const paths = shown.map(({ path }) => path);
   return {
-    code: 'DATABASE_IN_CONTAINER',
+    code: 'DATA_IN_CONTAINER',
     services: [service],
     message: `${service} would lose ${names}${lost.length > shown.length ? ' and more' : ''}, which only its container ${container.name} has`,
     cure: `to keep the data, ${keep}; if it is disposable, ${formatDisposable(service, extension, paths)}`,
@@ -292,7 +292,7 @@ function describeLoss(
   };
 }
 
-/** A plain `docker cp` gives the copy to its caller, and a service that is not root could then not open the database. */
+/** A plain `docker cp` gives the copy to its caller, and a service that is not root could then not open the files. */
 function formatCopy(from: string, to: string, isFile: boolean, owner: string | undefined): string {
   if (!owner) return `docker cp ${from} ${to}`;
   if (isFile) return `docker cp ${from} ${to} && chown ${owner} ${to}`;
