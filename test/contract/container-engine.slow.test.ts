@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { Fault } from '../../src/core/fault.ts';
 import { hashProject, hashWithIds } from '../../src/core/render/config-hash.ts';
 import type { EngineEvent, ObservedContainer } from '../../src/core/state/observed.ts';
-import { findLayerDatabases } from '../../src/operations/storage/layer-data.ts';
+import { findLayerData } from '../../src/operations/storage/layer-data.ts';
 import type { LogLine, ResolveInput } from '../../src/ports/container-engine.ts';
 import { freePort } from '../servers.ts';
 import { realWorld, simWorld, testLabel, type World } from './container-engine-harness.ts';
@@ -952,7 +952,7 @@ test('a real engine shows the databases in the layer of a container, running or 
   await runtime.up({ project, projectDir: directory, model, services: ['a'], forceRecreate: false, signal: signal() });
   const container = (await runtime.observeProject(project))[0]!;
   await eventually(() => runtime.readFileStart(container.id, '/done', 1, signal()), Boolean);
-  const find = () => Array.fromAsync(findLayerDatabases(runtime, container, signal()));
+  const find = () => Array.fromAsync(findLayerData(runtime, container, signal()));
   expect(await find()).toEqual([{ product: 'SQLite', path: '/app/orders', marker: '/app/orders' }]);
   await runtime.stop(container.id, signal());
   expect(await find()).toMatchObject([{ path: '/app/orders' }]);
