@@ -110,6 +110,15 @@ function isSecretDeployed(gap: ValueGap, deployed: Desired): boolean {
   return gap.kind === 'unset' && !isNewlyUnset(gap, deployed);
 }
 
+/** Earlier releases recorded no gaps. A secret cannot be new to their stack unless one of its names is new. */
+function hasNewName({ service, path }: ValueGap, deployed: Desired, desired: Desired): boolean {
+  const listNames = ({ services, volumes, networks }: Desired): readonly string[] => [
+    ...services.flatMap((one) => (one.name === service ? readSetting(one, path) : [])),
+    ...(path === 'volumes' ? volumes : path === 'networks' ? networks : []).map(({ name }) => name),
+  ];
+  return !new Set(listNames(desired)).isSubsetOf(new Set(listNames(deployed)));
+}
+
 /** Lists the gaps of `desired` that make a service worse off than in `deployed`. `salt` is that of the masked fields. */
 export function listNewGaps(desired: Desired, deployed: Desired | undefined, salt: string): readonly NewGap[] {
   // The same value may be stored in clear in one version, and masked in the other.
@@ -119,6 +128,10 @@ export function listNewGaps(desired: Desired, deployed: Desired | undefined, sal
     const before = deployed?.services.find(({ name }) => name === found.service);
     if (!after) return [];
     if (!deployed || !before) return found.secret ? [{ ...found, isLoss: false }] : [];
+    if (found.kind === 'named') {
+      const isNew = deployed.values ? !isSecretDeployed(found, deployed) : hasNewName(found, deployed, desired);
+      return isNew ? [{ ...found, isLoss: false }] : [];
+    }
     return expandGap(found, deployed, desired).flatMap((gap): NewGap[] => {
       const [old, next] = [readSetting(before, gap.path), readSetting(after, gap.path)];
       if (old.length === next.length && old.every((value, index) => isSame(value, next[index]))) return [];

@@ -3,15 +3,18 @@
 /** The first group is the folder. The last three names are those of Laravel, Rails and Paperclip. */
 const IN_UPLOAD_FOLDER =
   /^(.*?\/(?:(?:\w+[_-])?uploads?|uploaded[_-]?files|attachments|avatars|media|storage\/app|rails\/storage|public\/system))\//i;
-/** A build or an install fills these folders, and some of what they contain has such a name too. */
-const GENERATED_FOLDER =
-  /\/(?:(?:static\w*|assets)(?!\/uploads?\/$)|dist|build|vendor|(?:site|dist)-packages|\.next|\.nuxt|\.git)\//;
+/** Installed code has folders of any name. */
+const PACKAGE_FOLDER = /\/(?:vendor|(?:site|dist)-packages|pkg\/mod|\.next|\.nuxt|\.git)\//;
+/** What a build makes has folders such as `media` too, but only an application calls one `uploads`. */
+const BUILD_FOLDER = /\/(?:static\w*|assets|dist|build)\/(?!(?:.*\/)?uploads?$)/;
+const TEMPORARY = /\/(?:te?mp[_-]\w+|captcha)\/|\.(?:part|tmp|m3u8|m4s)$/i;
 /** Applications put these into a new folder themselves. */
-const PLACEHOLDER =
-  /\/(?:\.[^/]*|index\.(?:html?|php)|web\.config|readme[^/]*|[^/]*\.(?:log|lock|pid|py[co]?|php|js|css|map))$/i;
+const PLACEHOLDER = /\/(?:\.[^/]*|index\.html?|web\.config|readme(?:\.\w+)?)$/i;
+const CODE = /\.(?:log|lock|pid|py[co]?|php|[jt]sx?|go|css|map)$/i;
 
 /** Returns null if the file is no upload. */
 export function findUploadFolder(path: string): string | null {
   const folder = IN_UPLOAD_FOLDER.exec(path)?.[1];
-  return folder && !GENERATED_FOLDER.test(`${folder}/`) && !PLACEHOLDER.test(path) ? folder : null;
+  if (!folder || PACKAGE_FOLDER.test(folder) || BUILD_FOLDER.test(folder)) return null;
+  return [TEMPORARY, PLACEHOLDER, CODE].some((pattern) => pattern.test(path)) ? null : folder;
 }

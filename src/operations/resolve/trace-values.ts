@@ -32,10 +32,10 @@ const MERGED_SETTINGS = ['volumes', 'ports', 'devices', 'extra_hosts', 'healthch
 const SECRET_SETTING = /^(?:environment|(?:deploy\.)?labels|configs|secrets)\.|^(?:command|entrypoint)$/;
 /** Windlass finds containers and data by these settings, so it stores them in clear. */
 const NAMING_SETTINGS = ['image', 'container_name', 'volumes', 'networks'];
-/** A shorter value is a switch or the name of something. */
-const MIN_NAMED_LENGTH = 8;
-/** In a mount, a variable such as `TLS_KEY` or `CLIENT_SECRET=client.json` names the file that has the secret. */
-const namesFile = (name: string, value: string): boolean => /key(?:_\w+)?$/i.test(name) || /[/.]/.test(value);
+/** A variable such as `TLS_KEY` often has the path or name of the file with the secret, or is a switch. */
+const PATH_OR_SWITCH = /\/|\.[a-z]{2,4}$|^.{0,7}$/;
+/** A value such as `db_password` or `id_ed25519` names something. */
+const WORDS = /^[a-z]+\d*(?:[_.-](?:[a-z]+\d*|\d+))*$/i;
 /** `${NAME:-}` says that an empty value is fine. */
 const MAY_BE_EMPTY = /\$\{(\w+):?-\}/g;
 
@@ -181,20 +181,30 @@ function listNamedSecrets(
     volumes: volumes.map(({ source }) => source),
     networks: Object.keys(networks),
   };
+  const known = [...settings.values()].flatMap(({ inputs }) => [...inputs]);
   return NAMING_SETTINGS.flatMap((path): ValueGap[] => {
     const names = (used[path] ?? []).flatMap((key) => {
       const definition = definitions.get(`${path}.${key}`);
-      return definition ? traceSetting(definition.fields['name'], definition.lookup) : [];
+      if (!definition) return [];
+      const { fields, lookup } = definition;
+      return traceSetting([fields['name'], getAt(fields, ['driver_opts', 'device'])], lookup);
     });
-    const secrets = [settings.get(path) ?? [], names]
-      .flat()
-      .flatMap(({ inputs, traced }) => [...inputs].filter(([, value]) => value && traced.includes(value)))
-      .filter(
-        ([name, value = '']) => isSecretName(name) && value.length >= MIN_NAMED_LENGTH && !namesFile(name, value),
-      );
-    if (secrets.length === 0) return [];
-    const variables = [...new Set(secrets.map(([name]) => name))];
-    return [{ service, path, kind: 'named', variables, secret: maskValue(salt, JSON.stringify(secrets)) }];
+    const parts = new Map(
+      [settings.get(path) ?? [], names]
+        .flat()
+        .flatMap(({ inputs, traced }) => [...inputs].filter(([, value]) => value && traced.includes(value))),
+    );
+    const secrets = new Map(
+      [...parts, ...known].filter(([name, value = '']) => {
+        if (!isSecretName(name) || PATH_OR_SWITCH.test(value)) return false;
+        // Another variable may be made of the secret.
+        if (!WORDS.test(value)) return parts.values().some((part) => part?.includes(value));
+        return parts.has(name) && /pass/i.test(name);
+      }),
+    );
+    if (secrets.size === 0) return [];
+    const secret = maskValue(salt, JSON.stringify([...secrets.values()].sort()));
+    return [{ service, path, kind: 'named', variables: [...secrets.keys()], secret }];
   });
 }
 

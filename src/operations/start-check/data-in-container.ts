@@ -12,6 +12,7 @@ import type { Stake } from '../../core/start-check/stake.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { trimSlashes } from '../../core/state/service-mounts.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import type { RunRecord } from '../../core/status/event.ts';
 import { descend, formatLocation, getHostPath, type Location } from '../../core/storage/location.ts';
 import { listModelUses } from '../../core/storage/uses.ts';
 import { findService, listLiveTasks } from '../../core/swarm/stack-objects.ts';
@@ -19,6 +20,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { observeAllContainers } from '../nodes/all-containers.ts';
 import { renderDeclaration } from '../resolve/declaration.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { walkData } from '../storage/compare-data.ts';
 import { describeLayerData, findLayerData, type LayerData } from '../storage/layer-data.ts';
 import { isRestoring, replacesTasks } from '../storage/review-deploy.ts';
 import { observeOtherNodes } from '../storage/swarm-nodes.ts';
@@ -29,6 +31,8 @@ const LOOK_TIMEOUT_MS = 15_000;
 const CLEAN_FOR_MS = 5 * 60_000;
 /** A container of a failed deploy that has been up for this long has served after all. */
 const SERVED_AFTER_MS = 60 * 60_000;
+/** A deploy may go on long after one of its containers has begun to serve. */
+const MAX_SET_UP_MS = 5 * 60_000;
 const MAX_SHOWN = 5;
 
 interface Replaced {
@@ -63,21 +67,25 @@ export async function listContainerData(deps: Dependencies, evaluated: Evaluated
   const known = LOOKS.get(deps.state) ?? new Map<string, readonly Look[]>();
   LOOKS.set(deps.state, known);
   const looks: Look[] = [];
-  const check = async (target: Replaced): Promise<Stake[]> => {
+  const check = async (target: Replaced, last: Look | undefined): Promise<Stake[]> => {
     const extension = extensions[target.service];
-    const last = known.get(name)?.find(({ container }) => container === target.container.id);
-    const look = await lookInto(target, resolved.desired.digest, extension?.disposable ?? [], last);
+    const look = await lookInto(name, target, resolved.desired.digest, extension?.disposable ?? [], last);
     if (!look) return [];
-    looks.push(look);
     const lost: Loss[] = [];
-    for (const database of look.found) {
-      if (database.product === 'Redis' && (await isOnlyCache(evaluated, target))) continue;
-      const place = await findNewPlace(evaluated, target, database);
-      if (!place || !(await hasCopy(evaluated, target, database, place))) lost.push({ ...database, place });
+    for (const data of look.found) {
+      if (data.product === 'Redis' && (await isOnlyCache(evaluated, target))) continue;
+      const place = await findNewPlace(evaluated, target, data);
+      const isCopied = place && (await hasCopy(evaluated, target, data, place));
+      if (!isCopied || (await lacksUploads(target, data, place))) lost.push({ ...data, place });
     }
+    // An earlier look may keep a hold, but not end one, because the container may have written more since.
+    if (look === last && look.found.length > 0 && lost.length === 0) return check(target, undefined);
+    looks.push(look);
     return lost.length === 0 ? [] : [describeLoss(evaluated, target, lost, extension)];
   };
-  const stakes = (await Promise.all(replaced.map(check))).flat();
+  const findLast = ({ container: { id } }: Replaced): Look | undefined =>
+    known.get(name)?.find(({ container }) => container === id);
+  const stakes = (await Promise.all(replaced.map((target) => check(target, findLast(target))))).flat();
   known.set(name, looks);
   return stakes;
 }
@@ -143,7 +151,7 @@ export async function listKeptData(
   target: Replaced,
   disposable: readonly string[],
 ): Promise<readonly LayerData[]> {
-  const found = (await lookInto(target, '', disposable, undefined))?.found ?? [];
+  const found = (await lookInto(stack.resolved.desired.stack, target, '', disposable, undefined))?.found ?? [];
   const isCache = found.some(({ product }) => product === 'Redis') && (await isOnlyCache(stack, target));
   return found.filter(({ product }) => product !== 'Redis' || !isCache).slice(0, MAX_SHOWN);
 }
@@ -164,7 +172,8 @@ export function formatDisposable(
 
 /** Returns null if the engine refuses to answer. When the time is up, the result is what was found until then. */
 async function lookInto(
-  { deps: { engine, clock }, container }: Replaced,
+  stack: string,
+  { deps: { engine, clock, store }, container }: Replaced,
   digest: string,
   disposable: readonly string[],
   last: Look | undefined,
@@ -179,15 +188,24 @@ async function lookInto(
       return last;
   }
   const isIgnored = (path: string): boolean => isDisposable(disposable, path);
+  const readSetUpMs = (): number => measureSetUp(store.runs({ stack }), container);
   const found: LayerData[] = [];
   try {
-    for await (const database of findLayerData(engine, container, signal, isIgnored)) found.push(database);
+    for await (const data of findLayerData(engine, container, signal, { isIgnored, readSetUpMs })) found.push(data);
   } catch (error) {
     if (!signal.aborted && !(error instanceof Fault)) throw error;
     if (!signal.aborted && found.length === 0) return null;
   }
   found.sort((a, b) => (a.path < b.path ? -1 : 1));
   return { container: container.id, inputs, atMs: clock.nowMs(), found };
+}
+
+/** Returns the time from the creation of the container, which the engine lists in whole seconds, to the end of that run. */
+function measureSetUp(runs: readonly RunRecord[], { createdAtMs }: ObservedContainer): number {
+  const run = runs.findLast(
+    ({ startedAtMs, endedAtMs }) => startedAtMs - 1000 < createdAtMs && createdAtMs <= endedAtMs,
+  );
+  return run ? Math.min(run.endedAtMs - createdAtMs, MAX_SET_UP_MS) : 0;
 }
 
 /** Redis saves snapshots unless it is told not to, so its files do not show that anyone needs them. */
@@ -251,6 +269,24 @@ async function hasCopy(
   return (original?.modifiedAtMs ?? 0) <= (copy.changedAtMs ?? Number.POSITIVE_INFINITY) + 1000;
 }
 
+/** A copy that cannot be read in time holds nothing up. */
+async function lacksUploads({ deps }: Replaced, { uploads = [] }: LayerData, place: NewPlace): Promise<boolean> {
+  const missing = new Set(uploads.map((path) => posix.relative(place.target, path)));
+  if (missing.size === 0) return false;
+  const signal = AbortSignal.timeout(LOOK_TIMEOUT_MS);
+  let isRead = false;
+  try {
+    await walkData({ deps, location: place.location }, signal, (name) => {
+      isRead = true;
+      missing.delete(name);
+    });
+  } catch (error) {
+    if (!signal.aborted && !(error instanceof Fault)) throw error;
+    return false;
+  }
+  return isRead && missing.values().some((path) => !path.startsWith('../'));
+}
+
 function describeLoss(
   { name, resolved: { desired } }: EvaluatedStack,
   { service, container, swarmNode }: Replaced,
@@ -266,7 +302,7 @@ function describeLoss(
     const isFileMount = isFile && (place ? place.target === path : folder === '/');
     const target = isFileMount ? path : (place?.target ?? folder);
     const mounted = place && getHostPath(place.location);
-    const copy = mounted ?? `${desired.project}-${service}-${posix.basename(target)}`;
+    const copy = mounted ?? `${desired.project}-${service}${target.replaceAll('/', '-')}`;
     const from = `${container.name}:${isFileMount ? target : `${target}/.`}`;
     const command = formatCopy(quoteWord(from), quoteWord(copy), isFileMount, owner);
     const next = place
@@ -286,7 +322,7 @@ function describeLoss(
     code: 'DATA_IN_CONTAINER',
     services: [service],
     message: `${service} would lose ${names}${lost.length > shown.length ? ' and more' : ''}, which only its container ${container.name} has`,
-    cure: `to keep the data, ${keep}; if it is disposable, ${formatDisposable(service, extension, paths)}`,
+    cure: `to keep the data, ${keep}; \`docker diff ${container.name}\` lists what else the container has written; if the data is disposable, ${formatDisposable(service, extension, paths)}`,
     acceptedBy: 'without-data',
     endsByEdit: true,
   };

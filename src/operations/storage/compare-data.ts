@@ -60,17 +60,29 @@ async function findSource(
 
 /** Returns a digest of the location's files with their owners and modes, or null if there is nothing to read. */
 async function digestData(place: DataPlace, except: readonly string[], signal: AbortSignal): Promise<bigint | null> {
-  const { payloads } = place.deps;
-  const source = payloads && (await findSource(place, signal));
-  if (!payloads || !source) return null;
   // A sum does not depend on the order in which a transport lists the files.
   let sum = 0n;
+  await walkData(place, signal, (name, facts) => {
+    if (except.some((path) => isWithin(name, path))) return;
+    sum += BigInt(`0x${createHash('sha256').update(JSON.stringify(facts)).digest('hex')}`);
+  });
+  return sum === 0n ? null : sum;
+}
+
+/** Calls `visit` with the relative path of each entry, and with what a copy of that entry must have too. */
+export async function walkData(
+  place: DataPlace,
+  signal: AbortSignal,
+  visit: (name: string, facts: readonly unknown[]) => void,
+): Promise<void> {
+  const { payloads } = place.deps;
+  const source = payloads && (await findSource(place, signal));
+  if (!payloads || !source) return;
   const listing = new TarListing({
     fingerprint: true,
     onDigest({ type, mode, uid, gid, linkTarget }, name, digest) {
-      if ((name === '.' && source.kind === 'file') || except.some((path) => isWithin(name, path))) return;
-      const facts = [source.kind === 'file' ? '' : name, type, mode, uid, gid, linkTarget, digest];
-      sum += BigInt(`0x${createHash('sha256').update(JSON.stringify(facts)).digest('hex')}`);
+      if (name !== '.' || source.kind !== 'file')
+        visit(name, [source.kind === 'file' ? '' : name, type, mode, uid, gid, linkTarget, digest]);
     },
   });
   const { stream, done } = payloads.read(source, { signal, plain: true });
@@ -78,5 +90,4 @@ async function digestData(place: DataPlace, except: readonly string[], signal: A
   done.catch(() => {});
   for await (const chunk of stream) listing.write(chunk);
   listing.end();
-  return sum === 0n ? null : sum;
 }

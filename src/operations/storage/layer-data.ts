@@ -10,9 +10,8 @@ import type { ContainerEngine } from '../../ports/container-engine.ts';
 
 /** The engine needs some milliseconds for each file, and an application may have written thousands. */
 const MAX_FILES_READ = 200;
-const MAX_UPLOADS_READ = 50;
-/** What a container writes this soon after its start is a part of its set-up, which the next container repeats. */
-const SET_UP_MS = 1000;
+/** The engine lists whole seconds. */
+const MIN_SET_UP_MS = 1000;
 /** A larger database is not read to see whether it is empty. */
 const MAX_EMPTY_BYTES = 4 * 1024 * 1024;
 const LIKELY_NAME = /db|sqlite|data|store|bolt|h2/i;
@@ -28,6 +27,14 @@ export interface LayerData {
   readonly marker: string;
   /** The owner of that file as `UID:GID`, unless that is root. */
   readonly owner: string | undefined;
+  /** The paths of all uploads in the folder. */
+  readonly uploads?: readonly string[];
+}
+
+export interface LayerSearch {
+  readonly isIgnored?: (path: string) => boolean;
+  /** How long the container took to come up. What it has written by then, the next container writes too. */
+  readonly readSetUpMs?: () => number;
 }
 
 type ReadFile = (path: string, maxBytes: number) => ReturnType<ContainerEngine['readFileStart']>;
@@ -43,7 +50,7 @@ export async function* findLayerData(
   engine: ContainerEngine,
   { id, mounts, createdAtMs, detail }: Pick<ObservedContainer, 'id' | 'mounts' | 'createdAtMs' | 'detail'>,
   signal: AbortSignal,
-  isIgnored: (path: string) => boolean = () => false,
+  { isIgnored = () => false, readSetUpMs = () => 0 }: LayerSearch = {},
 ): AsyncGenerator<LayerData> {
   const changes = await engine.listChangedPaths(id, signal);
   const paths = new Set(changes.map(({ path }) => path));
@@ -63,11 +70,17 @@ export async function* findLayerData(
   // A file may vanish or be replaced while it is read, which says nothing about the others.
   const read: ReadFile = (path, maxBytes) =>
     engine.readFileStart(id, path, maxBytes, signal).catch(ignoreCodes('ENGINE_REFUSED'));
+  const added = files.flatMap(({ path, isAdded }) => (isAdded ? path : []));
+  if (added.some(findUploadFolder)) {
+    const upAtMs = createdAtMs + Math.max(readSetUpMs(), MIN_SET_UP_MS);
+    const startedAtMs = Date.parse(detail?.startedAt ?? '');
+    yield* findUploads(added, read, (atMs) => atMs <= upAtMs || Math.abs(atMs - startedAtMs) <= MIN_SET_UP_MS);
+  }
   const judged: string[] = [];
   let readCount = 0;
   for (const { path, isAdded, layout } of files.sort((a, b) => rank(a) - rank(b))) {
     if (judged.some((folder) => isWithin(path, folder))) continue;
-    if (++readCount > MAX_FILES_READ) break;
+    if (++readCount > MAX_FILES_READ) return;
     const file = await read(path, HEADER_BYTES);
     if (!file || file.sizeBytes === 0) continue;
     const { owner } = file;
@@ -89,28 +102,21 @@ export async function* findLayerData(
       if (!whole || !format.isEmpty?.(whole.bytes)) yield { product: format.product, path, marker: path, owner };
     }
   }
-  const added = files.flatMap(({ path, isAdded }) => (isAdded ? path : []));
-  const startedAtMs = Date.parse(detail?.startedAt ?? '');
-  const isSetUp = (atMs: number): boolean =>
-    [createdAtMs, startedAtMs].some((sinceMs) => Math.abs(atMs - sinceMs) <= SET_UP_MS) || atMs < createdAtMs;
-  yield* findUploads(added, read, isSetUp);
 }
 
-/** The marker of a folder is the newest file that was read, so that a copy from before that file does not pass for whole. */
 async function* findUploads(
   paths: readonly string[],
   read: ReadFile,
   isSetUp: (atMs: number) => boolean,
 ): AsyncGenerator<LayerData> {
-  for (const [folder, files] of Map.groupBy(paths, findUploadFolder)) {
+  for (const [folder, uploads] of Map.groupBy(paths, findUploadFolder)) {
     if (folder === null) continue;
-    let newest: (LayerData & { readonly atMs: number }) | undefined;
     // Many applications name their folders by date.
-    for (const marker of files.sort().slice(-MAX_UPLOADS_READ)) {
+    for (const marker of uploads.sort().reverse().slice(0, MAX_FILES_READ)) {
       const file = await read(marker, 0);
-      if (file?.sizeBytes && !isSetUp(file.modifiedAtMs) && file.modifiedAtMs >= (newest?.atMs ?? 0))
-        newest = { product: null, path: folder, marker, owner: file.owner, atMs: file.modifiedAtMs };
+      if (!file?.sizeBytes || isSetUp(file.modifiedAtMs)) continue;
+      yield { product: null, path: folder, marker, owner: file.owner, uploads };
+      break;
     }
-    if (newest) yield newest;
   }
 }

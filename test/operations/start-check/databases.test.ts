@@ -132,6 +132,7 @@ describe('a database in a container', () => {
     ['/opt/app/public/user_uploads', '/opt/app/public/user_uploads/a3f9'],
     ['/var/www/storage/app', '/var/www/storage/app/public/photo.jpg'],
     ['/app/static/uploads', '/app/static/uploads/photo.jpg'],
+    ['/app/assets/images/uploads', '/app/assets/images/uploads/README-contract.pdf'],
   ])('holds an update that would destroy the uploads in %s', async (folder, file) => {
     const fault = await updateWith({ [file]: 'x' }, APP, LATER());
     expect(fault?.code).toBe('DATA_IN_CONTAINER');
@@ -143,6 +144,8 @@ describe('a database in a container', () => {
 
   it.each([
     ['temporary uploads', { '/tmp/uploads/part': 'x', '/app/media/cache/thumb.png': 'x' }, LATER],
+    ['parts of uploads', { '/app/tmp_uploads/chunk': 'x', '/app/uploads/a.part': 'x' }, LATER],
+    ['code', { '/go/pkg/mod/a/media/a.png': 'x', '/app/src/media/Player.tsx': 'x' }, LATER],
     ['placeholders', { '/app/uploads/.htaccess': 'x', '/app/uploads/index.html': 'x', '/app/uploads/a': '' }, LATER],
     ['built files', { '/app/build/static/media/logo.svg': 'x', '/app/static/admin/media/a.png': 'x' }, LATER],
     ['files that the start copies', { '/app/uploads/sample.png': 'x' }, () => ({})],
@@ -152,6 +155,45 @@ describe('a database in a container', () => {
     const { createdAtMs } = sim.world.container('shop-app-1');
     write(files, 'shop-app-1', { modifiedAtMs: createdAtMs, ...more() });
     push('shop', { app: UPDATED });
+    expect(await findHold()).toBeUndefined();
+  });
+
+  it.each([
+    ['before', -1, undefined],
+    ['after', 1, 'DATA_IN_CONTAINER'],
+  ])('judges a file that a container wrote %s its deploy ended', async (_name, offsetMs, code) => {
+    await deploy('shop', { app: APP });
+    const [run] = sim.deps.store.runs({ stack: 'shop' });
+    const endedAtMs = run!.endedAtMs + 30_000;
+    sim.deps.store.putRun({ ...run!, endedAtMs });
+    write({ '/app/media/default.png': 'x' }, 'shop-app-1', { modifiedAtMs: endedAtMs + offsetMs });
+    push('shop', { app: UPDATED });
+    expect((await findHold())?.code).toBe(code);
+  });
+
+  it('copies two folders of the same name to different places', async () => {
+    const fault = await updateWith({ '/app/public/uploads/1': 'x', '/app/private/uploads/1': 'y' }, APP, LATER());
+    expect(String(fault?.data['cure']).match(/(?<=uploads\/\. )[\w-]+/g)).toEqual([
+      'shop-app-app-private-uploads',
+      'shop-app-app-public-uploads',
+    ]);
+  });
+
+  it('passes a new mount only if it has every upload, also one that came during the hold', async () => {
+    const folder = join(sim.dir, 'copy');
+    const add = (user: string) => {
+      mkdirSync(join(folder, user), { recursive: true });
+      writeFileSync(join(folder, user, 'avatar.png'), 'x');
+    };
+    await deploy('shop', { app: APP });
+    write({ '/app/uploads/zoe/avatar.png': 'x' }, 'shop-app-1', LATER());
+    push('shop', { app: { ...APP, volumes: [`${folder}:/app/uploads`] } });
+    mkdirSync(folder);
+    expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
+    add('zoe');
+    write({ '/app/uploads/zoe/avatar.png': 'x', '/app/uploads/anna/avatar.png': 'x' }, 'shop-app-1', LATER());
+    expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
+    add('anna');
     expect(await findHold()).toBeUndefined();
   });
 
@@ -211,7 +253,7 @@ describe('a database in a container', () => {
   });
 
   it.each([
-    ['/app/data/shop.db', 'docker cp shop-app-1:/app/data/. - | tar -xpf - --numeric-owner -C shop-app-data`'],
+    ['/app/data/shop.db', 'docker cp shop-app-1:/app/data/. - | tar -xpf - --numeric-owner -C shop-app-app-data`'],
     ['/shop.db', 'docker cp shop-app-1:/shop.db shop-app-shop.db && chown 1000:100 shop-app-shop.db`'],
   ])('prints a command that keeps the owner of %s', async (path, command) => {
     const fault = await updateWith({ [path]: SQLITE }, APP, { owner: '1000:100' });

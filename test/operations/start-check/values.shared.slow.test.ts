@@ -278,6 +278,22 @@ describe('a first install', () => {
         env: 'APP_SECRET=x7Horse42battery',
       },
     ],
+    ['SECRET_IN_NAME', { web: 'container_name: "web-${SECRET_KEY}"', env: 'SECRET_KEY=x7.Horse42battery' }],
+    [
+      'SECRET_IN_NAME',
+      {
+        web: 'volumes: ["${DIR}:/d"], environment: [DB_PASSWORD]',
+        env: 'DB_PASSWORD=x7Horse42\nDIR=./d-${DB_PASSWORD}',
+      },
+    ],
+    [
+      'SECRET_IN_NAME',
+      {
+        web: 'volumes: [d:/d]',
+        top: 'volumes: { d: { driver_opts: { type: nfs, device: ":/${PASSWORD}" } } }',
+        env: 'PASSWORD=Horsebattery',
+      },
+    ],
     [
       'SECRET_NOT_OPENED',
       { web: 'command: "run ${A}"', stack: 'vars: { A: "db://app:ref+env://WINDLASS_SECRET_A@db" }' },
@@ -307,6 +323,8 @@ describe('a first install', () => {
       env: 'SSH_KEY=id_ed25519\nCLIENT_SECRET=client.json',
     },
     { web: 'volumes: ["./data:/var/lib/postgresql"], environment: [DB_PASSWORD]', env: 'DB_PASSWORD=postgresql' },
+    { web: 'volumes: ["./${DB_SECRET}:/a", "./${TOKEN}:/b"]', env: 'DB_SECRET=db_password\nTOKEN=ethereum' },
+    { web: 'volumes: ["${DIR}:/data"], environment: [DB_PASSWORD]', env: 'DB_PASSWORD=postgresql\nDIR=./postgresql' },
     { web: 'container_name: "web${API_TOKEN:+-api}"', env: 'API_TOKEN=x7Horse42battery' },
     { web: 'env_file: .env, environment: { DB_PASSWORD: complete }', env: 'DB_PASSWORD=x7$Horse' },
   ])('is not held for %j', async (version) => {
@@ -341,6 +359,17 @@ describe('a first install', () => {
     age();
     declare({ web: `${web}, user: "1"`, env });
     expect(await readHold()).toBeNull();
+  });
+
+  it.each([
+    ['this release', () => {}],
+    ['an earlier release', forgetTracedValues],
+  ])('holds a secret in the new name of a network that %s has deployed', async (_name, age) => {
+    const version = { web: 'networks: [back]', env: 'DB_PASSWORD=x7Horse42battery' };
+    await deploy({ ...version, top: 'networks: { back: {} }' });
+    age();
+    declare({ ...version, top: 'networks: { back: { name: "n-${DB_PASSWORD}" } }' });
+    expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME' });
   });
 
   it('is not held for a secret that the running container has blank already', async () => {
