@@ -1,7 +1,9 @@
 // The rules of the start check that protect databases: in a container, under another server, and in an archive.
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
@@ -185,6 +187,11 @@ describe('a database in a container', () => {
       mkdirSync(join(folder, user), { recursive: true });
       writeFileSync(join(folder, user, 'avatar.png'), 'x');
     };
+    // The simulated payloads have no files.
+    vi.spyOn(sim.deps.payloads!, 'read').mockImplementation(() => ({
+      stream: Readable.from([execFileSync('tar', ['-c', '-C', folder, '.'])]),
+      done: new Promise(() => {}),
+    }));
     await deploy('shop', { app: APP });
     write({ '/app/uploads/zoe/avatar.png': 'x' }, 'shop-app-1', LATER());
     push('shop', { app: { ...APP, volumes: [`${folder}:/app/uploads`] } });
