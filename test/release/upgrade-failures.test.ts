@@ -21,7 +21,8 @@ it('returns to the old files after each failure before the switch, and after non
   expect((await stack.apply()).text).toContain(`folder at ${HOME},`);
   const next = { image: NEW, volumes: [`./data:${HOME}`] };
   stack.declare(next, { databases: { db: { kind: 'postgres', upgrade: 'image' } } });
-  expect(await stack.fleet.query('plan')).toMatchObject({ code: 0 });
+  const planned = await stack.fleet.query('plan');
+  expect(planned.code, planned.out + planned.err).toBe(0);
   const job = {
     'fail.job.yaml':
       'apiVersion: windlass/v1\nkind: Job\ncontext: exec\nservice: db\nscript: psql -U app -c "insert into orders select 0 except table orders"; exit 1\n',
@@ -57,7 +58,8 @@ it('returns to the old files after each failure before the switch, and after non
   expect((await stack.apply()).code).not.toBe(0);
   await stack.expectVersion(18, 502);
   stack.declare(next);
-  expect(await stack.apply()).toMatchObject({ code: 0 });
+  const applied = await stack.apply();
+  expect(applied.code, applied.text).toBe(0);
   await stack.expectVersion(18, 502);
 });
 

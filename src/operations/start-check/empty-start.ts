@@ -1,6 +1,7 @@
 // Tells the changes of storage after which a service goes on without its data from those that only give data up, such as
 // removing the service. Without `onDataLeft`, only the former are held.
 
+import { listDatabases } from '../../core/databases/declared.ts';
 import { getImageName } from '../../core/images/image-name.ts';
 import { isWithin } from '../../core/paths.ts';
 import { isDispensable, isServerStorage } from '../../core/protect/classify.ts';
@@ -41,6 +42,7 @@ export async function findDeprivedService(
   const service = findSuccessor(evaluated, use, replacement?.service);
   if (kind === 'expendable' || service === null) return null;
   const mounts = after.filter((other) => other.service === service);
+  if (isConvertedByImage(evaluated, use, mounts)) return null;
   if (replacement?.service === service) {
     const mount = mounts.find(({ target }) => target === use.target);
     if (mount && isSuppliedByGit(deps, evaluated, mount)) return null;
@@ -60,6 +62,12 @@ export async function findDeprivedService(
   }
   return null;
 }
+
+/** An image that upgrades a database also moves its files, as from PostgreSQL 17 to 18, if it still has them somewhere. */
+const isConvertedByImage = (evaluated: EvaluatedStack, use: Use, mounts: readonly Use[]): boolean =>
+  listDatabases(evaluated.stack).some(({ service, upgrade }) => service === use.service && upgrade === 'image') &&
+  mounts.some(({ location, isWritable }) => isWritable && contains(location, use.location)) &&
+  !isSameProgram(evaluated, use);
 
 /** A new service continues a removed one if it runs the same program, or takes the place of a database server. */
 function findSuccessor(evaluated: EvaluatedStack, use: Use, sameTarget: string | undefined): string | null {

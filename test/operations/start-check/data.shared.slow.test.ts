@@ -116,6 +116,18 @@ describe('a commit', () => {
     await shop.converge();
   });
 
+  it.each([
+    ['a new image gets them higher up', runs('other', './data:/var/lib/postgresql'), false],
+    ['the same image gets them higher up', runs('postgres', './data:/var/lib/postgresql'), true],
+    ['a new image gets another folder', runs('other', './db:/var/lib/postgresql'), true],
+  ])('judges the files of a database with `upgrade: image` if %s', async (_name, db, isHeld) => {
+    const settings = 'databases: { db: { kind: postgres, upgrade: image } }';
+    const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') }, settings);
+    shop.sim.source.push(declare({ db }, settings));
+    if (isHeld) await shop.expectHeld();
+    else expect((await shop.run('apply --yes')).code).toBe(0);
+  });
+
   it('is deployed once the folder has been moved with its files', async () => {
     const shop = await deployShop({ app: './data:/data' });
     shop.sim.source.push(declare({ app: './db:/data' }));
