@@ -152,8 +152,9 @@ script: echo job >>/mnt/log
   });
 
   it('stops and removes a job that times out', async () => {
-    expect((await fleet.windlass('stack', 'test', `${JOBS}@node1`)).code).toBe(1);
-    expect((await readHooks(JOBS)).at(-1)).toMatchObject({ phase: 'test', outcome: 'failed' });
+    const { code, out, err } = await fleet.windlass('stack', 'test', `${JOBS}@node1`);
+    expect(code).toBe(1);
+    expect((await readHooks(JOBS)).at(-1), out + err).toMatchObject({ phase: 'test', outcome: 'failed' });
     expect(await swarm.hosts.node2.docker('ps', '-q', '--filter', 'label=dev.windlass.job')).toBe('');
     expect(await listJobs()).toBe('');
   });

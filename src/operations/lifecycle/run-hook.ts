@@ -25,21 +25,22 @@ import { finishInterruptedWork } from './resume-interrupted.ts';
  * Throws NOT_FOUND if no deploy was ever started, because the actions would have nothing to work on.
  */
 export async function runHookManually(
-  ctx: OperationContext,
+  parent: OperationContext,
   snapshot: FleetSnapshot,
   name: string,
   phase: HookPhase,
   { action, ...options }: PhaseOptions & { readonly action?: string | undefined },
 ): Promise<HookRecord | null> {
-  const { deps } = ctx;
-  const { store } = deps;
+  const { store } = parent.deps;
   const applied = store.applied(name);
   const declared = snapshot.fleet.stacks.get(name);
   if (!applied && !declared) {
     const broken = snapshot.fleet.broken.get(name);
     throw broken ? new InvalidStack(broken) : unknownStackFault(name, snapshot.fleet, snapshot.revision);
   }
-  if (!isInInventory(deps, name)) throw stackNotDeployedFault(name);
+  if (!isInInventory(parent.deps, name)) throw stackNotDeployedFault(name);
+  const ctx = parent.forStack(name);
+  const { deps } = ctx;
   const access = { signal: options.signal, fallback: 'HOOK_FAILED' } as const;
   return withStackRun(deps, { operation: 'hooks', stack: name }, access, async (signal, run) => {
     await finishInterruptedWork(ctx, name, { ...options, signal });
@@ -125,7 +126,7 @@ async function resolveDeclaredSubject(
   return {
     stack,
     snapshot,
-    resolved: await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal, { mint, keepsValues: true }),
+    resolved: await ctx.resolver.resolve(stack, snapshot, signal, { mint, keepsValues: true }),
     runningRevision: 'this',
   };
 }
