@@ -42,7 +42,8 @@ const projects = {
   'slow-e2e': { ...onEngine, ...slow, testTimeout: 300_000, hookTimeout: 300_000 },
   // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
   integration: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
-  release: { ...onEngine, ...integration, testTimeout: 600_000, hookTimeout: 600_000 },
+  // Some of these tests take five minutes on a fast machine, and four times as long on a shared one.
+  release: { ...onEngine, ...integration, testTimeout: 1_800_000, hookTimeout: 1_800_000 },
   // An emulated guest needs a core to itself, so these files run last, one at a time.
   'release-guests': { ...onEngine, maxWorkers: 1, sequence: { groupOrder: 4 }, testTimeout: 600_000, hookTimeout: 600_000 },
   // A history waits for about half of its time.

@@ -128,7 +128,11 @@ it('removes that image with the last backup that needs it', { tags: 'release-onl
   // Retention spares the newest backup that has passed a drill.
   await run('backups', 'drill', STACK);
   await run('backups', 'prune', STACK, '--yes');
-  expect(await listArchives()).not.toContain(archive);
+  // A backup before an update stays for seven days, whatever `keep` says.
+  expect(await listArchives()).toContain(archive);
+  await run('run', '--once');
+  expect(listImages()).toContain(first);
+  await run('backups', 'remove', archive, '--yes');
   await run('run', '--once');
   expect(listImages()).toEqual(new Set(latest));
 });
