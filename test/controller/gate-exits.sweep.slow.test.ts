@@ -60,7 +60,7 @@ describe('skipping the rehearsal', () => {
     expect(fleet.runs(2)).toBe(true);
   });
 
-  it('is the next step after a failure and its log, and obeys a freeze', { tags: 'release-only' }, async () => {
+  it('is the next step after a failure, and obeys a freeze', { tags: 'release-only' }, async () => {
     const fleet = await SlowWorkFleet.deploy(GATE);
     const { sim, commands, call } = fleet;
     await fleet.startController();
@@ -72,7 +72,8 @@ describe('skipping the rehearsal', () => {
     await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
     const text = formatStatus({ paint: (_, plain) => plain }, await sim.run(commands.stacks.get({ stack }, call)), 0);
     expect(text.split('the rehearsal failed')).toHaveLength(2);
-    expect(text).toMatch(/the rehearsal failed.*\n\| no orders\n.*`windlass reconcile shop --skip-rehearsal`/);
+    expect(text).toMatch(/the rehearsal failed.*\n\| no orders$/);
+    expect(text).toMatch(/^next .*`windlass reconcile shop --skip-rehearsal`$/m);
     const events = sim.deps.store.events({ limit: 50 }).filter(({ reason }) => reason === 'RehearsalFailed');
     expect(events).toMatchObject([{ level: 'error' }]);
     sim.clock.jump(Date.UTC(2026, 0, 1, 0, 20));
