@@ -398,7 +398,7 @@ export const FAULTS = {
   },
   UPGRADE_REQUIRED: {
     retry: 'manual',
-    help: 'the present server keeps running; see docs/guides/upgrade-postgresql.md, or set `upgrade: image` for the database if its image converts the files itself',
+    help: 'the stack keeps its deployed version; see docs/guides/upgrade-postgresql.md, or set `upgrade: image` for the database if its image converts the files itself',
   },
   UPGRADE_FAILED: {
     retry: 'manual',

@@ -183,7 +183,12 @@ export async function listUsesToUpgrade(
     const change = findNextImage(evaluated, service)
       ? await compareWithFiles(deps, evaluated, service, { signal, mayRun: false })
       : compareTags(evaluated, service);
-    if (!container || !change || change.to <= change.from) continue;
+    if (!change || change.to <= change.from) continue;
+    // Only the container shows which mount has the files, but the upgrade waits for it, and is then checked again.
+    if (!container) {
+      selected.push(...uses.filter((use) => use.service === service.name));
+      continue;
+    }
     const own = uses.filter((use) => use.container === container.id);
     const holding = findHoldingMount(own, await readDataDirectory(deps, container.id, signal));
     if (holding) selected.push(holding);

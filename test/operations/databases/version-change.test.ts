@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { indexObserved } from '../../../src/core/diff/observed-index.ts';
 import { notPreviewed } from '../../../src/core/preview/not-previewed.ts';
-import { findUpgradeHold } from '../../../src/operations/databases/version-change.ts';
+import { findUpgradeHold, listUsesToUpgrade } from '../../../src/operations/databases/version-change.ts';
 
 /** The server runs `postgres:15`, and git names `image`. */
 function findHold({
@@ -12,6 +12,7 @@ function findHold({
   isRemoved = false,
   swarm = undefined,
   engine = {},
+  judge = findUpgradeHold,
   ...rest
 }) {
   const service = { name: 'db', image, build: null };
@@ -40,7 +41,7 @@ function findHold({
       ...engine,
     },
   };
-  return findUpgradeHold(deps, {
+  return judge(deps, {
     name: 'shop',
     stack: { layout: { kind: 'compose' }, databases: database && { db: database } },
     snapshot: { revision: { commit: 'new' } },
@@ -85,6 +86,20 @@ it.each(
   }),
 )('lets %s through', async (_, change) => {
   expect(await findHold(change)).toBeNull();
+});
+
+it.each([
+  ['runs', {}, ['/var/lib/postgresql/data']],
+  ['has lost its container', { isRemoved: true }, ['/var/lib/postgresql/data', '/dumps']],
+  ['has lost its container, and keeps its version', { isRemoved: true, image: 'postgres:15.9' }, []],
+])('leaves to the upgrade the mounts of a server that %s', async (_, change, expected) => {
+  const uses = [
+    { service: 'db', container: 'c', target: '/var/lib/postgresql/data' },
+    { service: 'db', container: 'c', target: '/dumps' },
+    { service: 'app', container: 'a', target: '/uploads' },
+  ];
+  const selected = await findHold({ ...change, judge: (deps, stack) => listUsesToUpgrade(deps, stack, uses) });
+  expect(selected.map(({ target }) => target)).toEqual(expected);
 });
 
 it('does not take unreadable files for missing ones', async () => {
