@@ -104,9 +104,11 @@ beforeAll(async () => {
       ...PROJECT_FILES,
       '/opt/receiver.cjs': RECEIVER,
       '/etc/systemd/system/receiver.service':
-        '[Service]\nExecStart=node /opt/receiver.cjs\n[Install]\nWantedBy=multi-user.target\n',
+        '[Service]\nExecStart=/opt/node /opt/receiver.cjs\n[Install]\nWantedBy=multi-user.target\n',
     },
   });
+  // Only the receiver gets a Node.js, because the package must work without one.
+  copyFileSync(process.execPath, host.locate('/opt/node'));
   await installSoftware(host);
   await host.run(`systemctl enable --now receiver
     useradd -m -G docker anna
