@@ -334,6 +334,8 @@ it.each([
 });
 
 it('keeps running after the reload of a bad file, and loads a good one', async () => {
+  // `doctor` fails until a backup follows the refused one.
+  await host.run('windlass backup blog');
   const before = await readMainPid();
   expect((await host.attempt(`echo 'hearbeat: {}' >> ${SETTINGS}; systemctl reload windlass`)).exitCode).toBe(1);
   await host.run(`sed -i '/hearbeat/d; s/:8470/:8471/' ${SETTINGS}`);
