@@ -110,13 +110,16 @@ function isSecretDeployed(gap: ValueGap, deployed: Desired): boolean {
   return gap.kind === 'unset' && !isNewlyUnset(gap, deployed);
 }
 
-/** Earlier releases recorded no gaps. A secret cannot be new to their stack unless one of its names is new. */
-function hasNewName({ service, path }: ValueGap, deployed: Desired, desired: Desired): boolean {
-  const listNames = ({ services, volumes, networks }: Desired): readonly string[] => [
-    ...services.flatMap((one) => (one.name === service ? readSetting(one, path) : [])),
-    ...(path === 'volumes' ? volumes : path === 'networks' ? networks : []).map(({ name }) => name),
-  ];
-  return !new Set(listNames(desired)).isSubsetOf(new Set(listNames(deployed)));
+/** Earlier releases recorded no gaps. A secret is new to their stack only if a name that contains it is new. */
+function hasNewName(gap: ValueGap & { readonly kind: 'named' }, deployed: Desired, desired: Desired): boolean {
+  const readFields = ({ services }: Desired, path: string): readonly string[] =>
+    services.flatMap((service) => (service.name === gap.service ? readMaskedFields(service, path) : []));
+  const listDefinitions = ({ volumes, networks }: Desired) => (gap.path === 'volumes' ? volumes : networks);
+  const had = [...readFields(deployed, gap.path), ...listDefinitions(deployed).map(({ name }) => name)];
+  return [
+    ...gap.fields.flatMap((path) => readFields(desired, path)),
+    ...listDefinitions(desired).flatMap(({ key, name }) => (gap.keys.includes(key) ? name : [])),
+  ].some((name) => !had.includes(name));
 }
 
 /** Lists the gaps of `desired` that make a service worse off than in `deployed`. `salt` is that of the masked fields. */

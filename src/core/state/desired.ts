@@ -266,8 +266,11 @@ export type ValueGap = {
   /** `file` is an `env_file` on the host that no longer has the line of a secret. Only a comparison finds this gap. */
   | { readonly kind: 'dropped'; readonly file: string }
   | { readonly kind: 'reference'; readonly form: string }
-  /** A secret is a part of a name or a mount path, which is stored in clear. */
-  | { readonly kind: 'named' }
+  /**
+   * A secret is a part of a name or a mount path, which is stored in clear. It is in `fields`, such as
+   * `volumes.0.target`, or in the definitions of the volumes or networks with these `keys`.
+   */
+  | { readonly kind: 'named'; readonly fields: readonly string[]; readonly keys: readonly string[] }
 );
 
 export interface TracedValues {

@@ -7,6 +7,7 @@ import { isConfined, listGrants } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
 import { countKeptServices } from '../../core/render/desired-digest.ts';
+import { listNewGaps } from '../../core/start-check/value-gaps.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
 import { RESULT_VERSION, type ResolveMetadata } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -41,6 +42,7 @@ export class ResolveCache {
   readonly #deps: Dependencies;
   readonly #results = new Map<string, ResolveResult>();
   readonly #replaced = new Map<string, ResolveResult>();
+  readonly #withheld = new WeakSet<Desired>();
   readonly #models = new Map<string, { result: ResolveResult; model: Model; size: number }>();
   // All stacks of a plan check the overlay at the same time, so they share one check.
   readonly #requireOverlay = sharePending(() => requireOverlay(this.#deps));
@@ -96,7 +98,10 @@ export class ResolveCache {
   async get(request: ResolveRequest, inputDigest: string): Promise<ResolveResult | null> {
     const { name } = request.stack;
     const remembered = this.#results.get(name);
-    if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) return remembered;
+    if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) {
+      if (this.#withheld.has(remembered.desired)) this.#putDesired(remembered.desired);
+      return remembered;
+    }
     // A `closed` request reads no secrets and cannot tell whether they have changed, so it must not store an earlier
     // result again.
     const replaced = request.secretUse === 'closed' ? undefined : this.#replaced.get(name);
@@ -138,10 +143,23 @@ export class ResolveCache {
     const { desired, unminted, ...metadata } = result;
     this.#remember(result);
     if (unminted.length > 0 || !isOnOwnNode(this.#deps, desired.stack)) return;
-    this.#keepResultFromGit(desired);
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
-    this.#deps.store.putResolved(desired);
-    this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata, 'soon');
+    this.#putDesired(desired);
+    // The metadata of a withheld result must not vouch for the older one in the store.
+    const resultVersion = this.#withheld.has(desired) ? 0 : RESULT_VERSION;
+    this.#deps.state.stack.resolveMetadata.put(desired.stack, { ...metadata, resultVersion }, 'soon');
+  }
+
+  /** Names are stored in clear, so a result with a secret in one stays in memory until it has been deployed. */
+  #putDesired(desired: Desired): void {
+    const { store } = this.#deps;
+    if (listNewGaps(desired, store.applied(desired.stack)?.desired, this.salt()).some(({ kind }) => kind === 'named')) {
+      this.#withheld.add(desired);
+      return;
+    }
+    this.#withheld.delete(desired);
+    this.#keepResultFromGit(desired);
+    store.putResolved(desired);
   }
 
   #keepResultFromGit({ stack, revision }: Desired): void {

@@ -1,7 +1,7 @@
 // Follows the variables of each service into its settings. Compose reports that a variable is unset, but not where its
 // value is missing, and the start check needs that.
 
-import { type ComposeProject, listServiceFiles } from '../../core/compose/project.ts';
+import { type ComposeProject, listServiceFiles, unescapeDollars } from '../../core/compose/project.ts';
 import { getImageName } from '../../core/images/image-name.ts';
 import { asList, asMap, getAt, isMap } from '../../core/json.ts';
 import { findUnset, interpolate, type Lookup, markUnset, withoutUnset } from '../../core/render/interpolation.ts';
@@ -176,9 +176,17 @@ function listNamedSecrets(
   { service, salt }: { readonly service: string; readonly salt: string },
   settings: ReadonlyMap<string, Setting>,
 ): ValueGap[] {
-  const { volumes = [], networks = {} } = project.services[service] ?? {};
-  const used: Record<string, readonly unknown[]> = {
-    volumes: volumes.map(({ source }) => source),
+  const { image = '', container_name = '', volumes = [], networks = {} } = project.services[service] ?? {};
+  const texts: Record<string, readonly (readonly [field: string, text: string])[]> = {
+    image: [['image', image]],
+    container_name: [['container_name', container_name]],
+    volumes: volumes.flatMap(({ source = '', target }, index) => [
+      [`volumes.${index}.source`, source],
+      [`volumes.${index}.target`, target],
+    ]),
+  };
+  const used: Record<string, readonly string[]> = {
+    volumes: volumes.flatMap(({ source }) => source ?? []),
     networks: Object.keys(networks),
   };
   const known = [...settings.values()].flatMap(({ inputs }) => [...inputs]);
@@ -187,7 +195,7 @@ function listNamedSecrets(
       const definition = definitions.get(`${path}.${key}`);
       if (!definition) return [];
       const { fields, lookup } = definition;
-      return traceSetting([fields['name'], getAt(fields, ['driver_opts', 'device'])], lookup);
+      return { key, ...traceSetting([fields['name'], getAt(fields, ['driver_opts', 'device'])], lookup) };
     });
     const parts = new Map(
       [settings.get(path) ?? [], names]
@@ -204,7 +212,10 @@ function listNamedSecrets(
     );
     if (secrets.size === 0) return [];
     const secret = maskValue(salt, JSON.stringify([...secrets.values()].sort()));
-    return [{ service, path, kind: 'named', variables: [...secrets.keys()], secret }];
+    const hasSecret = (text: string): boolean => secrets.values().some((value = '') => text.includes(value));
+    const fields = (texts[path] ?? []).flatMap(([field, text]) => (hasSecret(unescapeDollars(text)) ? field : []));
+    const keys = names.flatMap(({ key, traced }) => (hasSecret(traced) ? key : []));
+    return [{ service, path, kind: 'named', variables: [...secrets.keys()], secret, fields, keys }];
   });
 }
 

@@ -25,7 +25,7 @@ export interface FileScan {
 }
 
 /** Increase this when the same input resolves to a different result, so that an upgrade uses no cached one. */
-export const RESULT_VERSION = 3;
+export const RESULT_VERSION = 4;
 
 /** Stored as JSON beside `Desired`. It holds no secret value. */
 export interface ResolveMetadata {

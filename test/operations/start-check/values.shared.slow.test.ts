@@ -2,6 +2,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are the variables of Compose
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createAgeEnvelope } from '../../../src/adapters/vault/age.ts';
 import { openVault } from '../../../src/adapters/vault/embedded.ts';
@@ -254,6 +255,23 @@ it.each<[string, Version, Version]>([
   expect(await readHold()).toBeNull();
 });
 
+const NAMED_SECRET = 'TOKEN=x7horse42battery';
+const NAMED: readonly Version[] = [
+  { web: 'container_name: "web-${TOKEN}"' },
+  { web: 'volumes: ["/www/${TOKEN}"]' },
+  { web: 'volumes: ["./${TOKEN}:/www"]' },
+  { web: 'volumes: [d:/d]', top: 'volumes: { d: { name: "d-${TOKEN}" } }' },
+  { web: 'volumes: [d:/d]', top: 'volumes: { d: { driver_opts: { type: nfs, device: ":/${TOKEN}" } } }' },
+  { web: 'networks: [back]', top: 'networks: { back: { name: "n-${TOKEN}" } }' },
+];
+
+/** Returns all rows of windlass.db. */
+function dumpStore(): string {
+  using database = new DatabaseSync(join(sim.dir, 'windlass.db'), { readOnly: true });
+  const tables = database.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").all();
+  return JSON.stringify(tables.map(({ name }) => database.prepare(`SELECT * FROM ${name}`).all()));
+}
+
 describe('a first install', () => {
   it.each<[string, Version]>([
     ['SECRET_INCOMPLETE', { web: 'environment: { ADMIN_PASSWORD: "${UNSET}" }' }],
@@ -305,8 +323,51 @@ describe('a first install', () => {
     const validated = await cli('validate');
     expect(validated).toMatchObject({ code: 0 });
     expect(validated.out + validated.err).toContain(code);
-    const { values, unset } = sim.deps.store.resolved('shop')!;
+    const { values, unset } = sim.deps.store.resolved('shop') ?? {};
     expect(JSON.stringify([fault?.message, fault?.data, values, unset, validated])).not.toContain('Horse');
+  });
+
+  it.each<Version>(NAMED)('stores nothing of the secret in %j until it is deployed', async (version) => {
+    await deploy({ env: NAMED_SECRET });
+    declare({ ...version, env: NAMED_SECRET });
+    expect(await cli('apply', 'shop', '--yes')).not.toMatchObject({ code: 0 });
+    expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME' });
+    expect(dumpStore()).toContain('SECRET_IN_NAME');
+    expect(dumpStore().match(/.{0,200}horse.{0,50}/g)).toBeNull();
+    await deploy({ ...version, env: NAMED_SECRET });
+    expect(await readHold()).toBeNull();
+    expect(sim.deps.store.resolved('shop')?.digest).toBe(sim.deps.store.applied('shop')?.desired.digest);
+  });
+
+  it('holds in every process a secret that an edit on the host puts into a name', async () => {
+    await deploy({ web: 'container_name: "web-${NAME}", environment: [TOKEN]', env: `${NAMED_SECRET}\nNAME=one` });
+    writeFileSync(hostPath(), `${NAMED_SECRET}\nNAME=\${TOKEN}`);
+    expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME' });
+    sim.ctx = new OperationContext(sim.deps);
+    expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME' });
+  });
+
+  it.each<Version>(NAMED)(
+    'gives a volume and a network to %j, which an earlier release has deployed',
+    async (version) => {
+      await deploy({ ...version, env: NAMED_SECRET });
+      forgetTracedValues();
+      const add = (text = '', key: string, open: string, entry: string, close: string) =>
+        text.includes(`${key}: ${open}`)
+          ? text.replace(`${key}: ${open}`, `$&${entry}, `)
+          : `${key}: ${open}${entry}${close}${open === '[' ? ', ' : '\n'}${text}`;
+      const web = add(add(version.web, 'volumes', '[', '"more:/more"', ']'), 'networks', '[', 'more', ']');
+      const top = add(add(version.top, 'volumes', '{', 'more: {}', '}'), 'networks', '{', 'more: {}', '}');
+      declare({ web, top, env: NAMED_SECRET });
+      expect(await readHold()).toBeNull();
+    },
+  );
+
+  it.each<Version>(NAMED)('holds %j for a stack that an earlier release has deployed without it', async (version) => {
+    await deploy({ env: NAMED_SECRET });
+    forgetTracedValues();
+    declare({ ...version, env: NAMED_SECRET });
+    expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME' });
   });
 
   it.each<Version>([
