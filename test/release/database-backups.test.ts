@@ -2,7 +2,7 @@
 // clients write. The clients' own logs say which rows must come back.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { stringify } from 'yaml';
-import type { Manifest } from '../../src/core/archive/manifest.ts';
+import { MANIFEST_VERSION, type Manifest } from '../../src/core/archive/manifest.ts';
 import type { Host } from '../hosts/host.ts';
 import { type HostSet, startHosts } from '../hosts/host-set.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
@@ -170,7 +170,7 @@ it('declares and backs up the databases without a restart or a failed query', as
   expect(backup.err).not.toContain('warning');
   archive = backup.out.trim();
   const { databases, version } = await readManifest(archive);
-  expect(version).toBe(8);
+  expect(version).toBe(MANIFEST_VERSION);
   expect(await describeServers()).toBe(servers);
   for (const server of SERVERS) {
     archived[server] = databases?.find(({ service }) => service === server)?.tables[0]?.rows ?? 0;
