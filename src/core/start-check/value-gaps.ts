@@ -110,14 +110,22 @@ function isSecretDeployed(gap: ValueGap, deployed: Desired): boolean {
   return gap.kind === 'unset' && !isNewlyUnset(gap, deployed);
 }
 
-/** Earlier releases recorded no gaps. A secret is new to their stack only if a name that contains it is new. */
-function hasNewName(gap: ValueGap & { readonly kind: 'named' }, deployed: Desired, desired: Desired): boolean {
-  const readFields = ({ services }: Desired, path: string): readonly string[] =>
-    services.flatMap((service) => (service.name === gap.service ? readMaskedFields(service, path) : []));
+/**
+ * Whether no deployed service has the secret in such a name. Earlier releases recorded no gaps, so a secret is new to
+ * their stack only if a name that contains it is new.
+ */
+function isNewlyNamed(gap: ValueGap & { readonly kind: 'named' }, deployed: Desired, desired: Desired): boolean {
+  if (deployed.values)
+    return !deployed.values.gaps.some(({ path, secret }) => path === gap.path && secret === gap.secret);
   const listDefinitions = ({ volumes, networks }: Desired) => (gap.path === 'volumes' ? volumes : networks);
-  const had = [...readFields(deployed, gap.path), ...listDefinitions(deployed).map(({ name }) => name)];
+  const had = [
+    ...deployed.services.flatMap((service) => readMaskedFields(service, gap.path)),
+    ...listDefinitions(deployed).map(({ name }) => name),
+  ];
   return [
-    ...gap.fields.flatMap((path) => readFields(desired, path)),
+    ...desired.services.flatMap((service) =>
+      service.name === gap.service ? gap.fields.flatMap((path) => readMaskedFields(service, path)) : [],
+    ),
     ...listDefinitions(desired).flatMap(({ key, name }) => (gap.keys.includes(key) ? name : [])),
   ].some((name) => !had.includes(name));
 }
@@ -130,11 +138,9 @@ export function listNewGaps(desired: Desired, deployed: Desired | undefined, sal
     const after = desired.services.find(({ name }) => name === found.service);
     const before = deployed?.services.find(({ name }) => name === found.service);
     if (!after) return [];
+    if (deployed && found.kind === 'named')
+      return isNewlyNamed(found, deployed, desired) ? [{ ...found, isLoss: false }] : [];
     if (!deployed || !before) return found.secret ? [{ ...found, isLoss: false }] : [];
-    if (found.kind === 'named') {
-      const isNew = deployed.values ? !isSecretDeployed(found, deployed) : hasNewName(found, deployed, desired);
-      return isNew ? [{ ...found, isLoss: false }] : [];
-    }
     return expandGap(found, deployed, desired).flatMap((gap): NewGap[] => {
       const [old, next] = [readSetting(before, gap.path), readSetting(after, gap.path)];
       if (old.length === next.length && old.every((value, index) => isSame(value, next[index]))) return [];

@@ -180,10 +180,7 @@ export async function listUsesToUpgrade(
     const container = listProjectContainers(evaluated.index, evaluated.resolved.desired.project).find(
       (other) => other.service === service.name,
     );
-    const change = findNextImage(evaluated, service)
-      ? await compareWithFiles(deps, evaluated, service, { signal, mayRun: false })
-      : compareTags(evaluated, service);
-    if (!change || change.to <= change.from) continue;
+    if (!(await mayUpgrade(deps, evaluated, service, { signal, mayRun: false }))) continue;
     // Only the container shows which mount has the files, but the upgrade waits for it, and is then checked again.
     if (!container) {
       selected.push(...uses.filter((use) => use.service === service.name));
@@ -194,6 +191,41 @@ export async function listUsesToUpgrade(
     if (holding) selected.push(holding);
   }
   return selected;
+}
+
+/** An image without `PG_MAJOR` may be of any version, until the deploy runs it to find out. */
+async function mayUpgrade(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  service: DesiredService,
+  options: CheckOptions,
+): Promise<boolean> {
+  const image = findNextImage(evaluated, service);
+  if (!image) {
+    const change = compareTags(evaluated, service);
+    return change !== null && change.to > change.from;
+  }
+  const from = await readFilesMajor(deps, evaluated, service.name, image, options);
+  if (from === null) return false;
+  const to = await readImageMajor(deps, evaluated, service.name, image.id, options);
+  return to === null || to > from;
+}
+
+/** Returns where the service's next container keeps its files. Null if it is no PostgreSQL, or its image is not known yet. */
+export async function readNextDataDirectory(
+  { engine }: Dependencies,
+  evaluated: EvaluatedStack,
+  name: string,
+): Promise<string | null> {
+  const service = evaluated.resolved.desired.services.find((other) => other.name === name);
+  const image = service && findNextImage(evaluated, service);
+  const signal = AbortSignal.timeout(READ_TIMEOUT_MS);
+  const defaults = image && (await engine.readImageDefaults(image.id, signal).catch(ignoreCodes('NOT_PREVIEWED')));
+  if (!defaults) return null;
+  const isDeclared = listDatabases(evaluated.stack).some((one) => one.service === name && one.kind === 'postgres');
+  if (!isDeclared && !defaults.environment['PGDATA']) return null;
+  const { environment } = (await evaluated.resolved.project(signal)).services[name] ?? {};
+  return POSTGRES.findDataDirectory({ ...defaults.environment, ...environment });
 }
 
 /** Returns null if the server has no files, or if they already are those of the `next` image. */

@@ -39,6 +39,12 @@ const WORDS = /^[a-z]+\d*(?:[_.-](?:[a-z]+\d*|\d+))*$/i;
 /** `${NAME:-}` says that an empty value is fine. */
 const MAY_BE_EMPTY = /\$\{(\w+):?-\}/g;
 
+/** Random bytes in Base64 have slashes too, but far more capitals than a path, and do not split into words. */
+const isBase64 = (value: string): boolean =>
+  /^(?=.*[a-z])[A-Za-z\d+/]{16,}={0,2}$/.test(value) &&
+  value.replace(/[^A-Z]/g, '').length > value.length / 5 &&
+  value.split('/').some((part) => part !== '' && !WORDS.test(part));
+
 const listTexts = (value: unknown): string[] =>
   typeof value === 'object' ? Object.values(value ?? {}).flatMap(listTexts) : [String(value ?? '')];
 
@@ -204,18 +210,21 @@ function listNamedSecrets(
     );
     const secrets = new Map(
       [...parts, ...known].filter(([name, value = '']) => {
-        if (!isSecretName(name) || PATH_OR_SWITCH.test(value)) return false;
+        if (!isSecretName(name) || (PATH_OR_SWITCH.test(value) && !isBase64(value))) return false;
         // Another variable may be made of the secret.
         if (!WORDS.test(value)) return parts.values().some((part) => part?.includes(value));
         return parts.has(name) && /pass/i.test(name);
       }),
     );
-    if (secrets.size === 0) return [];
-    const secret = maskValue(salt, JSON.stringify([...secrets.values()].sort()));
-    const hasSecret = (text: string): boolean => secrets.values().some((value = '') => text.includes(value));
-    const fields = (texts[path] ?? []).flatMap(([field, text]) => (hasSecret(unescapeDollars(text)) ? field : []));
-    const keys = names.flatMap(({ key, traced }) => (hasSecret(traced) ? key : []));
-    return [{ service, path, kind: 'named', variables: [...secrets.keys()], secret, fields, keys }];
+    return Array.from(secrets, ([name, value = '']) => ({
+      service,
+      path,
+      kind: 'named',
+      variables: [name],
+      secret: maskValue(salt, value),
+      fields: (texts[path] ?? []).flatMap(([field, text]) => (unescapeDollars(text).includes(value) ? field : [])),
+      keys: names.flatMap(({ key, traced }) => (traced.includes(value) ? key : [])),
+    }));
   });
 }
 

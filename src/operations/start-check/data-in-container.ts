@@ -1,11 +1,13 @@
 // Holds a change that replaces a container in which a database or uploads lie, outside all mounts.
 import { posix } from 'node:path';
+import type { TarEntry } from '../../core/archive/tar-listing.ts';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import { isCacheOrIndex } from '../../core/databases/products.ts';
 import type { Change } from '../../core/diff/change.ts';
 import { RUNNING } from '../../core/diff/containers.ts';
 import { toSafeLine } from '../../core/escape-text.ts';
 import { Fault, ignoreFault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
 import { quoteWord } from '../../core/request/commands.ts';
 import { matchesWildcards } from '../../core/spec/glob.ts';
 import type { Stake } from '../../core/start-check/stake.ts';
@@ -269,22 +271,30 @@ async function hasCopy(
   return (original?.modifiedAtMs ?? 0) <= (copy.changedAtMs ?? Number.POSITIVE_INFINITY) + 1000;
 }
 
-/** A copy that cannot be read in time holds nothing up. */
-async function lacksUploads({ deps }: Replaced, { uploads = [] }: LayerData, place: NewPlace): Promise<boolean> {
-  const missing = new Set(uploads.map((path) => posix.relative(place.target, path)));
-  if (missing.size === 0) return false;
+/** Whether the copy lacks an upload, or has a shorter or older version of it. What cannot be read in time holds nothing up. */
+async function lacksUploads(
+  { deps, container }: Replaced,
+  { uploads = [] }: LayerData,
+  { target, location }: NewPlace,
+): Promise<boolean> {
+  const mounted = uploads.filter((path) => isWithin(path, target));
+  if (mounted.length === 0) return false;
   const signal = AbortSignal.timeout(LOOK_TIMEOUT_MS);
-  let isRead = false;
+  const copies = new Map<string, TarEntry>();
   try {
-    await walkData({ deps, location: place.location }, signal, (name) => {
-      isRead = true;
-      missing.delete(name);
-    });
+    await walkData({ deps, location }, signal, (name, _facts, entry) => copies.set(posix.join(target, name), entry));
+    if (copies.size === 0) return false;
+    if (mounted.some((path) => !copies.has(path))) return true;
+    for (const path of mounted) {
+      const copy = copies.get(path);
+      const original = await deps.engine.readFileStart(container.id, path, 0, signal);
+      if (!original || copy?.type !== 'file') continue;
+      if (original.sizeBytes > copy.size || original.modifiedAtMs > Number(copy.mtime) * 1000 + 1000) return true;
+    }
   } catch (error) {
     if (!signal.aborted && !(error instanceof Fault)) throw error;
-    return false;
   }
-  return isRead && missing.values().some((path) => !path.startsWith('../'));
+  return false;
 }
 
 function describeLoss(

@@ -8,9 +8,10 @@ import { isDispensable, isServerStorage } from '../../core/protect/classify.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import { hasSameValue, listFieldPaths } from '../../core/state/service-fields.ts';
 import { classifyMount, describePlace, isExpendable } from '../../core/storage/expendable.ts';
-import { contains, formatLocation, getHostPath, isSameLocation } from '../../core/storage/location.ts';
+import { contains, formatLocation, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import type { Contents, DataFinding, DeployReview } from '../../core/storage/review.ts';
 import type { Use } from '../../core/storage/uses.ts';
+import { readNextDataDirectory } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { trackedBelow } from '../overlay/paths.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -42,7 +43,7 @@ export async function findDeprivedService(
   const service = findSuccessor(evaluated, use, replacement?.service);
   if (kind === 'expendable' || service === null) return null;
   const mounts = after.filter((other) => other.service === service);
-  if (isConvertedByImage(evaluated, use, mounts)) return null;
+  if (await isConvertedByImage(deps, evaluated, use, mounts)) return null;
   if (replacement?.service === service) {
     const mount = mounts.find(({ target }) => target === use.target);
     if (mount && isSuppliedByGit(deps, evaluated, mount)) return null;
@@ -63,11 +64,22 @@ export async function findDeprivedService(
   return null;
 }
 
-/** An image that upgrades a database also moves its files, as from PostgreSQL 17 to 18, if it still has them somewhere. */
-const isConvertedByImage = (evaluated: EvaluatedStack, use: Use, mounts: readonly Use[]): boolean =>
-  listDatabases(evaluated.stack).some(({ service, upgrade }) => service === use.service && upgrade === 'image') &&
-  mounts.some(({ location, isWritable }) => isWritable && contains(location, use.location)) &&
-  !isSameProgram(evaluated, use);
+/**
+ * A new image that upgrades a database also moves its files, as from PostgreSQL 17 to 18, if it looks for them in their
+ * new mount. An image that has yet to be pulled or built passes, and the deploy checks again when it has the image.
+ */
+async function isConvertedByImage(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  use: Use,
+  mounts: readonly Use[],
+): Promise<boolean> {
+  const database = listDatabases(evaluated.stack).find(({ service }) => service === use.service);
+  const mount = mounts.find(({ location, isWritable }) => isWritable && contains(location, use.location));
+  if (database?.upgrade !== 'image' || !mount || hasSameImage(evaluated, use)) return false;
+  const directory = await readNextDataDirectory(deps, evaluated, use.service);
+  return directory === null || (isWithin(directory, mount.target) && !isWithin(directory, use.target));
+}
 
 /** A new service continues a removed one if it runs the same program, or takes the place of a database server. */
 function findSuccessor(evaluated: EvaluatedStack, use: Use, sameTarget: string | undefined): string | null {
@@ -125,14 +137,33 @@ export async function listMovedTargets(
     const mount = mounts.find(({ location }) => isSameLocation(location, use.location));
     if (!mount?.isWritable || mounts.some(({ target }) => isWithin(use.target, target) && target !== mount.target))
       continue;
-    if (mount.target === use.target || !isOwnData(deps, evaluated, uses, use) || !isSameProgram(evaluated, use))
-      continue;
+    if (mount.target === use.target || !isOwnData(deps, evaluated, uses, use)) continue;
+    const cause = isSameProgram(evaluated, use)
+      ? 'its image and settings stay the same'
+      : await describeUnmountedDatabase(deps, evaluated, use.service, mounts);
+    if (cause === null) continue;
     const contents = await inspect(deps, evaluated, use);
-    const message = `${formatLocation(use.location)} with the data of ${use.service} moves from ${use.target} to ${mount.target}, but its image and settings stay the same`;
+    const message = `${formatLocation(use.location)} with the data of ${use.service} moves from ${use.target} to ${mount.target}, but ${cause}`;
     if (holdsData(contents) && !moved.some((other) => other.message === message))
       moved.push({ use, contents, message });
   }
   return moved;
+}
+
+/** Other programs do not say where they keep their files, so a new image or setting may explain any new path. */
+async function describeUnmountedDatabase(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  service: string,
+  mounts: readonly Use[],
+): Promise<string | null> {
+  const directory = await readNextDataDirectory(deps, evaluated, service);
+  if (
+    directory === null ||
+    mounts.some(({ target, location }) => isWithin(directory, target) && !isAnonymous(location))
+  )
+    return null;
+  return `PostgreSQL looks in ${directory}`;
 }
 
 /** Files that someone else may have put there do not show that the service has ever used the old path. */
@@ -147,9 +178,15 @@ function isOwnData({ settings }: Dependencies, evaluated: EvaluatedStack, uses: 
   return !isShared && (path === null || isWithin(path, getTreeDir(settings.stateDir, evaluated.name)));
 }
 
-function isSameProgram({ applied, resolved, images }: EvaluatedStack, { service }: Use): boolean {
+function hasSameImage({ applied, resolved, images }: EvaluatedStack, { service }: Use): boolean {
   const [before, after] = [applied && findService(applied.desired, service), findService(resolved.desired, service)];
-  if (!before || !after || images.updates[service] || before.build?.digest !== after.build?.digest) return false;
+  return !images.updates[service] && before?.image === after?.image && before?.build?.digest === after?.build?.digest;
+}
+
+function isSameProgram(evaluated: EvaluatedStack, use: Use): boolean {
+  const { applied, resolved } = evaluated;
+  const [before, after] = [applied?.desired, resolved.desired].map((one) => one && findService(one, use.service));
+  if (!before || !after || !hasSameImage(evaluated, use)) return false;
   const paths = [...listFieldPaths(before), ...listFieldPaths(after)].filter((path) => PROGRAM_FIELD.test(path));
   return (
     paths.every((path) => hasSameValue(before, after, path) !== false) &&

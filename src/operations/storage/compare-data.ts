@@ -1,7 +1,7 @@
 // Tells whether two locations hold the same files, with the same owners and modes. Times do not count, as `cp` drops them.
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
-import { TarListing } from '../../core/archive/tar-listing.ts';
+import { type TarEntry, TarListing } from '../../core/archive/tar-listing.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { Location } from '../../core/storage/location.ts';
@@ -73,16 +73,17 @@ async function digestData(place: DataPlace, except: readonly string[], signal: A
 export async function walkData(
   place: DataPlace,
   signal: AbortSignal,
-  visit: (name: string, facts: readonly unknown[]) => void,
+  visit: (name: string, facts: readonly unknown[], entry: TarEntry) => void,
 ): Promise<void> {
   const { payloads } = place.deps;
   const source = payloads && (await findSource(place, signal));
   if (!payloads || !source) return;
   const listing = new TarListing({
     fingerprint: true,
-    onDigest({ type, mode, uid, gid, linkTarget }, name, digest) {
+    onDigest(entry, name, digest) {
+      const { type, mode, uid, gid, linkTarget } = entry;
       if (name !== '.' || source.kind !== 'file')
-        visit(name, [source.kind === 'file' ? '' : name, type, mode, uid, gid, linkTarget, digest]);
+        visit(name, [source.kind === 'file' ? '' : name, type, mode, uid, gid, linkTarget, digest], entry);
     },
   });
   const { stream, done } = payloads.read(source, { signal, plain: true });

@@ -59,6 +59,8 @@ async function deployShop(services: Services, settings = '') {
 
 const runs = (image: string, volumes: string) => ({ image, volumes });
 
+const HIGHER = './data:/var/lib/postgresql';
+
 describe('a commit', () => {
   it.each<[string, Services, Services]>([
     ['renames a volume', { app: 'one:/data' }, { app: 'two:/data' }],
@@ -117,16 +119,51 @@ describe('a commit', () => {
   });
 
   it.each([
-    ['a new image gets them higher up', runs('other', './data:/var/lib/postgresql'), false],
-    ['the same image gets them higher up', runs('postgres', './data:/var/lib/postgresql'), true],
-    ['a new image gets another folder', runs('other', './db:/var/lib/postgresql'), true],
-  ])('judges the files of a database with `upgrade: image` if %s', async (_name, db, isHeld) => {
+    ['a new image looks for them higher up', runs('other', HIGHER), '/var/lib/postgresql/18/docker', false],
+    ['a new image still looks at the old path', runs('other', HIGHER), '/var/lib/postgresql/data', true],
+    [
+      'a new image gets them at a mistyped path',
+      runs('other', './data:/var/lib/postgres'),
+      '/var/lib/postgresql/18',
+      true,
+    ],
+    ['the same image gets them higher up', runs('postgres', HIGHER), '/var/lib/postgresql/data', true],
+    [
+      'only a variable changes too',
+      { ...runs('postgres', HIGHER), environment: ['TZ=UTC'] },
+      '/var/lib/postgresql/data',
+      true,
+    ],
+    ['a new image gets another folder', runs('other', './db:/var/lib/postgresql'), '/var/lib/postgresql/18', true],
+  ])('judges the files of a database with `upgrade: image` if %s', async (_name, db, PGDATA, isHeld) => {
     const settings = 'databases: { db: { kind: postgres, upgrade: image } }';
     const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') }, settings);
+    shop.sim.world.addImage('other');
+    vi.spyOn(shop.sim.deps.engine, 'readImageDefaults').mockResolvedValue({
+      environment: { PGDATA },
+      user: '',
+      command: [],
+    });
     shop.sim.source.push(declare({ db }, settings));
     if (isHeld) await shop.expectHeld();
     else expect((await shop.run('apply --yes')).code).toBe(0);
   });
+
+  it.each([
+    ['/var/lib/postgres', true],
+    ['/srv/pg', false],
+  ])(
+    'judges the move to %s of a database without settings, whose new image looks in /srv/pg/18',
+    async (target, isHeld) => {
+      const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') });
+      shop.sim.world.addImage('other');
+      const defaults = { environment: { PGDATA: '/srv/pg/18' }, user: '', command: [] };
+      vi.spyOn(shop.sim.deps.engine, 'readImageDefaults').mockResolvedValue(defaults);
+      shop.sim.source.push(declare({ db: runs('other', `./data:${target}`) }));
+      if (isHeld) await shop.expectHeld();
+      else expect((await shop.run('apply --yes')).code).toBe(0);
+    },
+  );
 
   it('is deployed once the folder has been moved with its files', async () => {
     const shop = await deployShop({ app: './data:/data' });

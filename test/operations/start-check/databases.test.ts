@@ -1,6 +1,6 @@
 // The rules of the start check that protect databases: in a container, under another server, and in an archive.
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Readable } from 'node:stream';
@@ -134,6 +134,7 @@ describe('a database in a container', () => {
     ['/opt/app/public/user_uploads', '/opt/app/public/user_uploads/a3f9'],
     ['/var/www/storage/app', '/var/www/storage/app/public/photo.jpg'],
     ['/app/static/uploads', '/app/static/uploads/photo.jpg'],
+    ['/srv/uploads', '/srv/uploads/holiday.ts'],
     ['/app/assets/images/uploads', '/app/assets/images/uploads/README-contract.pdf'],
   ])('holds an update that would destroy the uploads in %s', async (folder, file) => {
     const fault = await updateWith({ [file]: 'x' }, APP, LATER());
@@ -148,6 +149,11 @@ describe('a database in a container', () => {
     ['temporary uploads', { '/tmp/uploads/part': 'x', '/app/media/cache/thumb.png': 'x' }, LATER],
     ['parts of uploads', { '/app/tmp_uploads/chunk': 'x', '/app/uploads/a.part': 'x' }, LATER],
     ['code', { '/go/pkg/mod/a/media/a.png': 'x', '/app/src/media/Player.tsx': 'x' }, LATER],
+    [
+      'code for uploads',
+      { '/app/src/uploads/form.ts': 'x', '/app/uploads/views.pyc': 'x', '/app/uploads/index.php': 'x' },
+      LATER,
+    ],
     ['placeholders', { '/app/uploads/.htaccess': 'x', '/app/uploads/index.html': 'x', '/app/uploads/a': '' }, LATER],
     ['built files', { '/app/build/static/media/logo.svg': 'x', '/app/static/admin/media/a.png': 'x' }, LATER],
     ['files that the start copies', { '/app/uploads/sample.png': 'x' }, () => ({})],
@@ -183,9 +189,10 @@ describe('a database in a container', () => {
 
   it('passes a new mount only if it has every upload, also one that came during the hold', async () => {
     const folder = join(sim.dir, 'copy');
-    const add = (user: string) => {
+    const add = (user: string, content = 'x', atMs = LATER().modifiedAtMs) => {
       mkdirSync(join(folder, user), { recursive: true });
-      writeFileSync(join(folder, user, 'avatar.png'), 'x');
+      writeFileSync(join(folder, user, 'avatar.png'), content);
+      utimesSync(join(folder, user, 'avatar.png'), new Date(atMs), new Date(atMs));
     };
     // The simulated payloads have no files.
     vi.spyOn(sim.deps.payloads!, 'read').mockImplementation(() => ({
@@ -200,6 +207,10 @@ describe('a database in a container', () => {
     add('zoe');
     write({ '/app/uploads/zoe/avatar.png': 'x', '/app/uploads/anna/avatar.png': 'x' }, 'shop-app-1', LATER());
     expect((await findHold())?.code).toBe('DATA_IN_CONTAINER');
+    add('anna', '');
+    expect((await findHold())?.code, 'a copy that is cut short').toBe('DATA_IN_CONTAINER');
+    add('anna', 'y', LATER().modifiedAtMs - 5000);
+    expect((await findHold())?.code, 'an outdated copy').toBe('DATA_IN_CONTAINER');
     add('anna');
     expect(await findHold()).toBeUndefined();
   });

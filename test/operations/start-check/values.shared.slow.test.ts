@@ -296,6 +296,10 @@ describe('a first install', () => {
         env: 'APP_SECRET=x7Horse42battery',
       },
     ],
+    [
+      'SECRET_IN_NAME',
+      { web: 'volumes: ["/www/${APP_SECRET}"]', env: 'APP_SECRET=Zq8vK2mX/w9Lp4Tr7Horse3jU8nBv5Cx1Q=' },
+    ],
     ['SECRET_IN_NAME', { web: 'container_name: "web-${SECRET_KEY}"', env: 'SECRET_KEY=x7.Horse42battery' }],
     [
       'SECRET_IN_NAME',
@@ -386,6 +390,10 @@ describe('a first install', () => {
     { web: 'volumes: ["./data:/var/lib/postgresql"], environment: [DB_PASSWORD]', env: 'DB_PASSWORD=postgresql' },
     { web: 'volumes: ["./${DB_SECRET}:/a", "./${TOKEN}:/b"]', env: 'DB_SECRET=db_password\nTOKEN=ethereum' },
     { web: 'volumes: ["${DIR}:/data"], environment: [DB_PASSWORD]', env: 'DB_PASSWORD=postgresql\nDIR=./postgresql' },
+    {
+      web: 'volumes: ["./${TLS_KEY}:/a", "./${APP_KEY}:/b"]',
+      env: 'TLS_KEY=srv/S3keys/PrivateKeyFile\nAPP_KEY=PKI/CA/Server1/TLSKey',
+    },
     { web: 'container_name: "web${API_TOKEN:+-api}"', env: 'API_TOKEN=x7Horse42battery' },
     { web: 'env_file: .env, environment: { DB_PASSWORD: complete }', env: 'DB_PASSWORD=x7$Horse' },
   ])('is not held for %j', async (version) => {
@@ -431,6 +439,20 @@ describe('a first install', () => {
     age();
     declare({ ...version, top: 'networks: { back: { name: "n-${DB_PASSWORD}" } }' });
     expect(await readHold()).toMatchObject({ code: 'SECRET_IN_NAME' });
+  });
+
+  it.each([
+    ['this release', () => {}],
+    ['an earlier release', forgetTracedValues],
+  ])('lets a stack that %s has deployed drop one of two named secrets, or share the other', async (_name, age) => {
+    const env = `${NAMED_SECRET}\nAPP_SECRET=y8staple53correct`;
+    await deploy({ web: 'volumes: ["/a/${TOKEN}", "/b/${APP_SECRET}"]', env });
+    age();
+    declare({ web: 'volumes: ["/a/${TOKEN}"]', env });
+    expect(await readHold()).toBeNull();
+    const service = '{ image: "windlass-test/busybox:1", volumes: ["/a/${TOKEN}", "/b/${APP_SECRET}"] }';
+    sim.source.push({ 'shop/compose.yaml': `services: { web: ${service}, sidecar: ${service} }` });
+    expect(await readHold()).toBeNull();
   });
 
   it('is not held for a secret that the running container has blank already', async () => {
