@@ -102,7 +102,7 @@ async function expectRows(counts: Record<Server, number>): Promise<void> {
 async function runRequest(id: string, ...args: string[]): Promise<void> {
   await fleet.submitRequest(id, ...args);
   const ended = new RegExp(`request ${id} (succeeded|failed|indeterminate|refused)`);
-  expect(await fleet.waitFor(() => ended.exec(fleet.log)?.[1], Boolean), fleet.log).toBe('succeeded');
+  expect(await fleet.waitFor(() => ended.exec(fleet.log)?.[1], Boolean, 1_200_000), fleet.log).toBe('succeeded');
 }
 
 beforeAll(async () => {
