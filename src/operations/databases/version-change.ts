@@ -142,24 +142,25 @@ async function compareWithFiles(
   if (from === null || !image) return null;
   const to = await readImageMajor(deps, evaluated, service.name, image.id, options);
   if (to === null || to === from) return null;
-  const defaults = await deps.engine.readImageDefaults(image.id, signal);
-  const project = await evaluated.resolved.project(signal);
-  const { environment, user = defaults.user } = project.services[service.name] ?? {};
+  return { service: service.name, from, to, server: await readNewServer(deps, evaluated, service.name, image, signal) };
+}
+
+async function readNewServer(
+  { engine }: Dependencies,
+  { resolved }: EvaluatedStack,
+  service: string,
+  image: ImagePin,
+  signal: AbortSignal,
+): Promise<NewServer> {
+  const defaults = await engine.readImageDefaults(image.id, signal);
+  const project = await resolved.project(signal);
+  const { environment, user = defaults.user } = project.services[service] ?? {};
   const dataDirectory = POSTGRES.findDataDirectory({ ...defaults.environment, ...environment });
   // A volume of the image hides what is mounted above it.
-  const own = (await deps.engine.listImageVolumes(image.id, signal)).map((target) => ({
-    service: service.name,
-    type: 'volume',
-    source: '',
-    target,
-  }));
-  const mount = findHoldingMount([...own, ...listMounts(project, service.name)], dataDirectory);
-  return {
-    service: service.name,
-    from,
-    to,
-    server: { image, user, dataDirectory, mount: mount && isDataMount(mount) ? mount : null },
-  };
+  const targets = await engine.listImageVolumes(image.id, signal);
+  const own = targets.map((target) => ({ service, type: 'volume', source: '', target }));
+  const mount = findHoldingMount([...own, ...listMounts(project, service)], dataDirectory);
+  return { image, user, dataDirectory, mount: mount && isDataMount(mount) ? mount : null };
 }
 
 async function readDataDirectory({ engine }: Dependencies, id: string, signal: AbortSignal): Promise<string> {
@@ -211,21 +212,19 @@ async function mayUpgrade(
   return to === null || to > from;
 }
 
-/** Returns where the service's next container keeps its files. Null if it is no PostgreSQL, or its image is not known yet. */
-export async function readNextDataDirectory(
-  { engine }: Dependencies,
+/** Describes the service's next container. Null if it is no PostgreSQL, or the engine does not have its image yet. */
+export async function findNextServer(
+  deps: Dependencies,
   evaluated: EvaluatedStack,
   name: string,
-): Promise<string | null> {
+): Promise<NewServer | null> {
   const service = evaluated.resolved.desired.services.find((other) => other.name === name);
   const image = service && findNextImage(evaluated, service);
   const signal = AbortSignal.timeout(READ_TIMEOUT_MS);
-  const defaults = image && (await engine.readImageDefaults(image.id, signal).catch(ignoreCodes('NOT_PREVIEWED')));
-  if (!defaults) return null;
+  const defaults = image && (await deps.engine.readImageDefaults(image.id, signal).catch(ignoreCodes('NOT_PREVIEWED')));
+  if (!image || !defaults) return null;
   const isDeclared = listDatabases(evaluated.stack).some((one) => one.service === name && one.kind === 'postgres');
-  if (!isDeclared && !defaults.environment['PGDATA']) return null;
-  const { environment } = (await evaluated.resolved.project(signal)).services[name] ?? {};
-  return POSTGRES.findDataDirectory({ ...defaults.environment, ...environment });
+  return isDeclared || defaults.environment['PGDATA'] ? readNewServer(deps, evaluated, name, image, signal) : null;
 }
 
 /** Returns null if the server has no files, or if they already are those of the `next` image. */

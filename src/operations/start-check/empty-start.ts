@@ -2,16 +2,17 @@
 // removing the service. Without `onDataLeft`, only the former are held.
 
 import { listDatabases } from '../../core/databases/declared.ts';
+import { POSTGRES } from '../../core/databases/postgres.ts';
 import { getImageName } from '../../core/images/image-name.ts';
 import { isWithin } from '../../core/paths.ts';
 import { isDispensable, isServerStorage } from '../../core/protect/classify.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import { hasSameValue, listFieldPaths } from '../../core/state/service-fields.ts';
 import { classifyMount, describePlace, isExpendable } from '../../core/storage/expendable.ts';
-import { contains, formatLocation, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
+import { contains, formatLocation, getHostPath, isSameLocation } from '../../core/storage/location.ts';
 import type { Contents, DataFinding, DeployReview } from '../../core/storage/review.ts';
 import type { Use } from '../../core/storage/uses.ts';
-import { readNextDataDirectory } from '../databases/version-change.ts';
+import { findNextServer } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { trackedBelow } from '../overlay/paths.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -77,8 +78,8 @@ async function isConvertedByImage(
   const database = listDatabases(evaluated.stack).find(({ service }) => service === use.service);
   const mount = mounts.find(({ location, isWritable }) => isWritable && contains(location, use.location));
   if (database?.upgrade !== 'image' || !mount || hasSameImage(evaluated, use)) return false;
-  const directory = await readNextDataDirectory(deps, evaluated, use.service);
-  return directory === null || (isWithin(directory, mount.target) && !isWithin(directory, use.target));
+  const server = await findNextServer(deps, evaluated, use.service);
+  return !server || (isWithin(server.dataDirectory, mount.target) && !isWithin(server.dataDirectory, use.target));
 }
 
 /** A new service continues a removed one if it runs the same program, or takes the place of a database server. */
@@ -134,13 +135,17 @@ export async function listMovedTargets(
   const moved: MovedTarget[] = [];
   for (const use of uses.filter(({ isWritable }) => isWritable)) {
     const mounts = after.filter(({ service }) => service === use.service);
-    const mount = mounts.find(({ location }) => isSameLocation(location, use.location));
-    if (!mount?.isWritable || mounts.some(({ target }) => isWithin(use.target, target) && target !== mount.target))
-      continue;
-    if (mount.target === use.target || !isOwnData(deps, evaluated, uses, use)) continue;
-    const cause = isSameProgram(evaluated, use)
-      ? 'its image and settings stay the same'
-      : await describeUnmountedDatabase(deps, evaluated, use.service, mounts);
+    const isNew = ({ target, location }: Use): boolean =>
+      !uses.some(
+        (old) => old.service === use.service && old.target === target && isSameLocation(old.location, location),
+      );
+    const mount = mounts.find((other) => isSameLocation(other.location, use.location) && isNew(other));
+    if (!mount?.isWritable || !isOwnData(deps, evaluated, uses, use)) continue;
+    const isCovered = mounts.some(({ target }) => isWithin(use.target, target) && target !== mount.target);
+    const cause =
+      !isCovered && isSameProgram(evaluated, use)
+        ? 'its image and settings stay the same'
+        : await describeUnmountedDatabase(deps, evaluated, use);
     if (cause === null) continue;
     const contents = await inspect(deps, evaluated, use);
     const message = `${formatLocation(use.location)} with the data of ${use.service} moves from ${use.target} to ${mount.target}, but ${cause}`;
@@ -150,20 +155,19 @@ export async function listMovedTargets(
   return moved;
 }
 
-/** Other programs do not say where they keep their files, so a new image or setting may explain any new path. */
+/**
+ * Other programs do not say where they keep their files, so a new image or setting may explain any new path. A mount
+ * that Compose only carries over does not count, because it ends with the container.
+ */
 async function describeUnmountedDatabase(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  service: string,
-  mounts: readonly Use[],
+  { service, target }: Use,
 ): Promise<string | null> {
-  const directory = await readNextDataDirectory(deps, evaluated, service);
-  if (
-    directory === null ||
-    mounts.some(({ target, location }) => isWithin(directory, target) && !isAnonymous(location))
-  )
-    return null;
-  return `PostgreSQL looks in ${directory}`;
+  const server = await findNextServer(deps, evaluated, service);
+  if (!server || server.mount) return null;
+  const hadFiles = [server.dataDirectory, POSTGRES.findDataDirectory({})].some((path) => isWithin(path, target));
+  return hadFiles ? `PostgreSQL looks in ${server.dataDirectory}, which no mount in git would hold` : null;
 }
 
 /** Files that someone else may have put there do not show that the service has ever used the old path. */

@@ -41,6 +41,14 @@ async function deployShop(services: Services, settings = '') {
     ...fleet,
     locate,
     write,
+    describeImage(PGDATA: string, volumes: string[] = []): void {
+      vi.spyOn(sim.deps.engine, 'readImageDefaults').mockResolvedValue({
+        environment: { PGDATA },
+        user: '',
+        command: [],
+      });
+      vi.spyOn(sim.deps.engine, 'listImageVolumes').mockResolvedValue(volumes);
+    },
     listUp: () =>
       sim.world
         .containersOf('shop')
@@ -139,11 +147,7 @@ describe('a commit', () => {
     const settings = 'databases: { db: { kind: postgres, upgrade: image } }';
     const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') }, settings);
     shop.sim.world.addImage('other');
-    vi.spyOn(shop.sim.deps.engine, 'readImageDefaults').mockResolvedValue({
-      environment: { PGDATA },
-      user: '',
-      command: [],
-    });
+    shop.describeImage(PGDATA);
     shop.sim.source.push(declare({ db }, settings));
     if (isHeld) await shop.expectHeld();
     else expect((await shop.run('apply --yes')).code).toBe(0);
@@ -157,13 +161,26 @@ describe('a commit', () => {
     async (target, isHeld) => {
       const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') });
       shop.sim.world.addImage('other');
-      const defaults = { environment: { PGDATA: '/srv/pg/18' }, user: '', command: [] };
-      vi.spyOn(shop.sim.deps.engine, 'readImageDefaults').mockResolvedValue(defaults);
+      shop.describeImage('/srv/pg/18');
       shop.sim.source.push(declare({ db: runs('other', `./data:${target}`) }));
       if (isHeld) await shop.expectHeld();
       else expect((await shop.run('apply --yes')).code).toBe(0);
     },
   );
+
+  it('is deployed if it moves the dumps of a client that has the image of the database', async () => {
+    const shop = await deployShop({ dump: runs('postgres', './data:/dumps') });
+    shop.describeImage('/var/lib/postgresql/data');
+    shop.sim.source.push(declare({ dump: { ...runs('postgres', './data:/out'), command: 'pg_dump -f /out/db' } }));
+    expect((await shop.run('apply --yes')).code).toBe(0);
+  });
+
+  it('is held if it mounts a database above the volume of its image, which hides the mount', async () => {
+    const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') });
+    shop.describeImage('/var/lib/postgresql/data', ['/var/lib/postgresql/data']);
+    shop.sim.source.push(declare({ db: { ...runs('postgres', HIGHER), environment: ['TZ=UTC'] } }));
+    await shop.expectHeld();
+  });
 
   it('is deployed once the folder has been moved with its files', async () => {
     const shop = await deployShop({ app: './data:/data' });
