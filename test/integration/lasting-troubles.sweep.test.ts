@@ -6,7 +6,8 @@ import { createBackup, RESTORE } from './lasting-troubles/operations.ts';
 import { runRow } from './lasting-troubles/run-row.ts';
 import { listRows } from './lasting-troubles/table.ts';
 
-const RESTORE_SAMPLE = named('an archive whose data crashes the application', 'a hook that always fails');
+// In CI, request-effects.sweep.test.ts has the restore whose hook fails.
+const RESTORE_SAMPLE = named('an archive whose data crashes the application');
 
 it.for(sweep(listRows('restore'), RESTORE_SAMPLE))('a restore with %s', (row) => runRow(RESTORE, row));
 
