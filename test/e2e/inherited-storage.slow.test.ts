@@ -32,3 +32,25 @@ it('gives a removed container the inherited storage that still exists', { timeou
   expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
   docker('rm', '-fv', `${P}-db-1`);
 });
+
+it('holds a moved mount that Compose would only carry over to the volume of the image', async () => {
+  const [stack, fleet] = [`${P}-moved`, new Fleet({ settle: '200ms' })];
+  const base = docker('create', 'windlass-test/busybox:1', 'true');
+  docker('commit', '-c', 'VOLUME /data', base, `${stack}:1`);
+  docker('rm', base);
+  onTestFinished(() => void docker('rmi', '-f', `${stack}:1`));
+  onTestFinished(() => fleet.dispose());
+  const apply = (...volumes: string[]) => {
+    const app = { image: `${stack}:1`, pull_policy: 'never', command: 'sleep 1d', stop_signal: 'SIGKILL' };
+    const compose = { services: { app: { ...app, network_mode: 'none', volumes } }, volumes: { data: {} } };
+    fleet.push({ [`stacks/${stack}/compose.yaml`]: JSON.stringify(compose) });
+    return fleet.windlass('apply', stack, '--yes');
+  };
+  expect((await apply('data:/data')).code).toBe(0);
+  docker('exec', `${stack}-app-1`, 'touch', '/data/orders');
+
+  const { code, out, err } = await apply('data:/srv');
+  expect(code).toBe(1);
+  expect(out + err).toContain('moves from /data to /srv');
+  expect((await apply('data:/data', 'data:/srv')).code).toBe(0);
+});

@@ -43,6 +43,8 @@ export interface NewServer {
   readonly image: ImagePin;
   readonly user: string;
   readonly dataDirectory: string;
+  /** Null if the image does not declare its version. */
+  readonly major: number | null;
   /** Null unless the data directory is in a named volume or a folder. */
   readonly mount: ServiceMount | null;
 }
@@ -160,10 +162,11 @@ async function readNewServer(
   const targets = await engine.listImageVolumes(image.id, signal);
   const own = targets.map((target) => ({ service, type: 'volume', source: '', target }));
   const mount = findHoldingMount([...own, ...listMounts(project, service)], dataDirectory);
-  return { image, user, dataDirectory, mount: mount && isDataMount(mount) ? mount : null };
+  const major = parseMajor(defaults.environment['PG_MAJOR']);
+  return { image, user, dataDirectory, major, mount: mount && isDataMount(mount) ? mount : null };
 }
 
-async function readDataDirectory({ engine }: Dependencies, id: string, signal: AbortSignal): Promise<string> {
+export async function readDataDirectory({ engine }: Dependencies, id: string, signal: AbortSignal): Promise<string> {
   const { image, container } = await engine.readSettings(id, signal);
   return POSTGRES.findDataDirectory({ ...image.environment, ...container.environment });
 }

@@ -2,15 +2,15 @@
 // removing the service. Without `onDataLeft`, only the former are held.
 
 import { listDatabases } from '../../core/databases/declared.ts';
-import { POSTGRES } from '../../core/databases/postgres.ts';
 import { getImageName } from '../../core/images/image-name.ts';
 import { isWithin } from '../../core/paths.ts';
 import { isDispensable, isServerStorage } from '../../core/protect/classify.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
-import { hasSameValue, listFieldPaths } from '../../core/state/service-fields.ts';
+import { hasField, hasSameValue, listFieldPaths } from '../../core/state/service-fields.ts';
 import { classifyMount, describePlace, isExpendable } from '../../core/storage/expendable.ts';
-import { contains, formatLocation, getHostPath, isSameLocation } from '../../core/storage/location.ts';
+import { contains, formatLocation, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import type { Contents, DataFinding, DeployReview } from '../../core/storage/review.ts';
+import { listDefinedUses } from '../../core/storage/stack-uses.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import { findNextServer } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -19,9 +19,12 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
 import { createLocator } from '../storage/swarm-nodes.ts';
+import { findMissedFiles, findMissedFolder, type MissedData } from './moved-database.ts';
 
 /** The settings that can tell a program where its data is. */
 const PROGRAM_FIELD = /^(?:image|build|command|entrypoint|environment|working_dir|user|configs)(?:\.|$)/;
+
+const DATA_DIRECTORY = 'environment.PGDATA';
 
 /** The deployed version still knows the services and volumes that the change removes. */
 const getDeployed = ({ applied, resolved }: EvaluatedStack) => applied?.desired ?? resolved.desired;
@@ -121,53 +124,62 @@ export interface MovedTarget {
   readonly use: Use;
   readonly contents: Contents;
   readonly message: string;
+  readonly cure: string;
 }
 
 /**
- * Lists the data that a service gets at another path, although nothing tells its program so. The storage stays mounted,
- * so the comparison of mounts has no finding for it.
+ * Lists the data that a service would no longer find at the path where its program looks. The storage stays mounted, so
+ * the comparison of mounts has no finding for it.
  */
 export async function listMovedTargets(
   deps: Dependencies,
   evaluated: EvaluatedStack,
-  { uses, after }: DeployReview,
+  review: DeployReview,
 ): Promise<readonly MovedTarget[]> {
   const moved: MovedTarget[] = [];
-  for (const use of uses.filter(({ isWritable }) => isWritable)) {
-    const mounts = after.filter(({ service }) => service === use.service);
-    const isNew = ({ target, location }: Use): boolean =>
-      !uses.some(
-        (old) => old.service === use.service && old.target === target && isSameLocation(old.location, location),
-      );
-    const mount = mounts.find((other) => isSameLocation(other.location, use.location) && isNew(other));
-    if (!mount?.isWritable || !isOwnData(deps, evaluated, uses, use)) continue;
-    const isCovered = mounts.some(({ target }) => isWithin(use.target, target) && target !== mount.target);
-    const cause =
-      !isCovered && isSameProgram(evaluated, use)
-        ? 'its image and settings stay the same'
-        : await describeUnmountedDatabase(deps, evaluated, use);
-    if (cause === null) continue;
+  const defined = listDefinedUses(evaluated.resolved.desired);
+  for (const use of review.uses.filter(({ isWritable }) => isWritable)) {
+    const { service, target, location } = use;
+    const [old, next] = [getDeployed(evaluated), evaluated.resolved.desired].map((one) => findService(one, service));
+    if (!old || !next) continue;
+    const before = review.uses.filter((other) => other.service === service);
+    // A named volume or folder that Compose only carries over to a `VOLUME` of the image ends with that container.
+    const isLasting = (mount: Use): boolean =>
+      !mount.container ||
+      isAnonymous(mount.location) ||
+      defined.some((one) => one.service === service && one.target === mount.target);
+    const after = review.after.filter((other) => other.service === service && isLasting(other));
+    const added = after.filter(
+      (mount) => !before.some((one) => one.target === mount.target && isSameLocation(one.location, mount.location)),
+    );
+    if (added.length === 0 && hasSameValue(old, next, DATA_DIRECTORY)) continue;
+    const mount = added.find((other) => isSameLocation(other.location, location));
+    const isMoved = mount?.isWritable === true && isOwnData(deps, evaluated, review.uses, use);
+    const isCovered = after.some((other) => isWithin(target, other.target) && other.target !== mount?.target);
+    const isLeft = isMoved && !isCovered;
+    // Only database servers are known to keep their files in one place. For other programs, a new image or setting may
+    // explain any path.
+    const mayBeMissed = isLeft && added.length === 1 && hasSameFiles(old, next);
+    const missed: MissedData | null =
+      isLeft && isSameProgram(evaluated, use)
+        ? { cause: 'its image and settings stay the same' }
+        : ((mayBeMissed ? await findMissedFolder(evaluated, use, mount) : null) ??
+          (await findMissedFiles(deps, evaluated, use, {
+            before,
+            after,
+            isMoved,
+            hasSameImage: hasSameImage(evaluated, use),
+            hadOwnDirectory: hasField(old, DATA_DIRECTORY),
+          })));
+    if (missed === null) continue;
     const contents = await inspect(deps, evaluated, use);
-    const message = `${formatLocation(use.location)} with the data of ${use.service} moves from ${use.target} to ${mount.target}, but ${cause}`;
+    const fate = mount ? `moves from ${target} to ${mount.target}` : 'stays mounted';
+    const message = `${formatLocation(location)} with the data of ${service} ${fate}, but ${missed.cause}`;
+    const cure = missed.cure ?? `mount it at ${target} again, or tell ${service} the new path`;
     if (holdsData(contents) && !moved.some((other) => other.message === message))
-      moved.push({ use, contents, message });
+      moved.push({ use, contents, message, cure });
   }
   return moved;
-}
-
-/**
- * Other programs do not say where they keep their files, so a new image or setting may explain any new path. A mount
- * that Compose only carries over does not count, because it ends with the container.
- */
-async function describeUnmountedDatabase(
-  deps: Dependencies,
-  evaluated: EvaluatedStack,
-  { service, target }: Use,
-): Promise<string | null> {
-  const server = await findNextServer(deps, evaluated, service);
-  if (!server || server.mount) return null;
-  const hadFiles = [server.dataDirectory, POSTGRES.findDataDirectory({})].some((path) => isWithin(path, target));
-  return hadFiles ? `PostgreSQL looks in ${server.dataDirectory}, which no mount in git would hold` : null;
 }
 
 /** Files that someone else may have put there do not show that the service has ever used the old path. */
@@ -191,7 +203,18 @@ function isSameProgram(evaluated: EvaluatedStack, use: Use): boolean {
   const { applied, resolved } = evaluated;
   const [before, after] = [applied?.desired, resolved.desired].map((one) => one && findService(one, use.service));
   if (!before || !after || !hasSameImage(evaluated, use)) return false;
-  const paths = [...listFieldPaths(before), ...listFieldPaths(after)].filter((path) => PROGRAM_FIELD.test(path));
+  return hasSameFields(before, after, PROGRAM_FIELD);
+}
+
+/** Whether at most the tag of the image differs among the files that the service reads. */
+const hasSameFiles = (before: DesiredService, after: DesiredService): boolean =>
+  getImageName(before.image) === getImageName(after.image) &&
+  before.build?.digest === after.build?.digest &&
+  hasSameFields(before, after, /^configs\./);
+
+/** The mounted files from git count too. */
+function hasSameFields(before: DesiredService, after: DesiredService, pattern: RegExp): boolean {
+  const paths = [...listFieldPaths(before), ...listFieldPaths(after)].filter((path) => pattern.test(path));
   return (
     paths.every((path) => hasSameValue(before, after, path) !== false) &&
     after.mounts.every(({ digest }) => before.mounts.some((old) => old.digest === digest))

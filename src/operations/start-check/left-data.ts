@@ -73,8 +73,8 @@ async function listBySetting(
     acceptedBy: 'without-data',
     endsByEdit: state === 'filled' || onDataLeft === 'refuse',
   });
-  const stakes = (await listMovedTargets(deps, evaluated, storage)).map(({ use, contents, message }) =>
-    toStake([use.service], contents, message, `mount it at ${use.target} again, or tell ${use.service} the new path`),
+  const stakes = (await listMovedTargets(deps, evaluated, storage)).map(({ use, contents, message, cure }) =>
+    toStake([use.service], contents, message, cure),
   );
   // An upgrade brings the files of a database along before the deploy.
   const carried =

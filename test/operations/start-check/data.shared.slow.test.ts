@@ -6,7 +6,9 @@ import { listDataNotices } from '../../../src/operations/storage/vanished-data.t
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { deployFleet } from '../reconcile/cross-stack-fleet.ts';
 
-const IMAGES = ['app', 'other', 'postgres', 'redis', 'kafka', 'jellyfin', 'filebrowser'];
+const IMAGES = ['app', 'other', 'postgres', 'redis', 'kafka', 'jellyfin', 'filebrowser', 'redis:8', 'mongo', 'mongo:8'];
+
+const USUAL = '/var/lib/postgresql/data';
 
 /** Each service is its mounts, or its definition. The image is `app` unless the definition names another. */
 type Services = Record<string, string | { readonly volumes: string; readonly [field: string]: unknown }>;
@@ -41,13 +43,25 @@ async function deployShop(services: Services, settings = '') {
     ...fleet,
     locate,
     write,
-    describeImage(PGDATA: string, volumes: string[] = []): void {
+    describeImage(PGDATA: string, volumes: string[] = [], PG_MAJOR = '18'): void {
       vi.spyOn(sim.deps.engine, 'readImageDefaults').mockResolvedValue({
-        environment: { PGDATA },
+        environment: { PGDATA, PG_MAJOR },
         user: '',
         command: [],
       });
       vi.spyOn(sim.deps.engine, 'listImageVolumes').mockResolvedValue(volumes);
+    },
+    /** The running container has this `PGDATA`, and the files of PostgreSQL 17 in each of the folders. */
+    describeContainer(PGDATA = USUAL, folders = [PGDATA]): void {
+      const { engine } = sim.deps;
+      const readSettings = engine.readSettings.bind(engine);
+      vi.spyOn(engine, 'readSettings').mockImplementation(async (...input) => ({
+        ...(await readSettings(...input)),
+        image: { environment: { PGDATA } },
+      }));
+      vi.spyOn(engine, 'readFile').mockImplementation(async (_id, path) =>
+        folders.some((folder) => path === `${folder}/PG_VERSION`) ? '17\n' : null,
+      );
     },
     listUp: () =>
       sim.world
@@ -80,6 +94,21 @@ describe('a commit', () => {
     ['renames a folder with its target', { app: './data:/data' }, { app: './state:/state' }],
     ['changes only the target', { app: 'one:/data' }, { app: 'one:/srv' }],
     ['takes its volume from a database server', { app: runs('redis', 'one:/data') }, { app: runs('redis', '') }],
+    [
+      'moves the data of a server with its tag',
+      { app: runs('redis', 'one:/data') },
+      { app: runs('redis:8', 'one:/var/lib/redis') },
+    ],
+    [
+      'moves the data of a server with an unrelated option',
+      { app: runs('redis', 'one:/data') },
+      { app: { ...runs('redis', 'one:/srv'), command: '--appendonly yes' } },
+    ],
+    [
+      'mounts the data of a server higher up',
+      { app: runs('mongo', 'one:/data/db') },
+      { app: runs('mongo:8', 'one:/data') },
+    ],
     [
       'renames the log of a broker',
       { app: runs('kafka', 'one:/kafka/logs') },
@@ -115,6 +144,21 @@ describe('a commit', () => {
     ['starts to supply a file from git', { app: './data:/data' }, { app: './data:/data ./conf/app.ini:/data/app.ini' }],
     ['changes the target with the image', { app: 'one:/data' }, { app: runs('other', 'one:/srv') }],
     [
+      'names the new path to a server',
+      { app: runs('redis', 'one:/data') },
+      { app: { ...runs('redis:8', 'one:/srv'), command: 'redis-server --dir /srv' } },
+    ],
+    [
+      'gives a server a configuration file with the new path',
+      { app: runs('redis', 'one:/data') },
+      { app: runs('redis', 'one:/srv ./conf/app.ini:/etc/redis.conf:ro') },
+    ],
+    [
+      'moves the exports of a server',
+      { app: runs('redis', 'one:/data two:/out') },
+      { app: runs('redis:8', 'one:/data two:/srv') },
+    ],
+    [
       'shows a player another library',
       { app: runs('jellyfin', './media:/tv') },
       { app: runs('jellyfin', './data:/tv') },
@@ -148,6 +192,7 @@ describe('a commit', () => {
     const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') }, settings);
     shop.sim.world.addImage('other');
     shop.describeImage(PGDATA);
+    shop.describeContainer();
     shop.sim.source.push(declare({ db }, settings));
     if (isHeld) await shop.expectHeld();
     else expect((await shop.run('apply --yes')).code).toBe(0);
@@ -162,23 +207,54 @@ describe('a commit', () => {
       const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') });
       shop.sim.world.addImage('other');
       shop.describeImage('/srv/pg/18');
+      shop.describeContainer();
       shop.sim.source.push(declare({ db: runs('other', `./data:${target}`) }));
       if (isHeld) await shop.expectHeld();
       else expect((await shop.run('apply --yes')).code).toBe(0);
     },
   );
 
-  it('is deployed if it moves the dumps of a client that has the image of the database', async () => {
-    const shop = await deployShop({ dump: runs('postgres', './data:/dumps') });
-    shop.describeImage('/var/lib/postgresql/data');
-    shop.sim.source.push(declare({ dump: { ...runs('postgres', './data:/out'), command: 'pg_dump -f /out/db' } }));
-    expect((await shop.run('apply --yes')).code).toBe(0);
+  const server = (volumes: string, PGDATA?: string, image = 'postgres') => ({
+    ...runs(image, volumes),
+    environment: PGDATA ? { PGDATA } : { TZ: 'UTC' },
+  });
+  const [plain, custom] = [runs('postgres', `./data:${USUAL}`), server('./data:/pg', '/pg')];
+  const withOther = runs('postgres', `./data:${USUAL} ./media:/import`);
+
+  it.each([
+    ['mounts it above the volume of its image', plain, server(HIGHER), [USUAL], true],
+    ['mistypes its new PGDATA', custom, server('./data:/srv/pg', '/srv/p_g'), ['/pg'], true],
+    ['mistypes PGDATA and keeps the mount', custom, server('./data:/pg', '/p_g'), ['/pg'], true],
+    ['drops PGDATA and mounts it above the volume of its image', custom, server(HIGHER), ['/pg'], true],
+    ['drops only PGDATA', custom, server('./data:/pg'), ['/pg'], true],
+    ['moves PGDATA into a subfolder', plain, server(`./data:${USUAL}`, `${USUAL}/pg`), [USUAL], true],
+    ['does that with a new mount path', plain, server('./data:/pg', '/pg/data'), [USUAL], true],
+    ['does that with a minor update', plain, server('./data:/pg', '/pg/data', 'other'), [USUAL], true],
+    ['points PGDATA at an added folder', plain, server(`./data:${USUAL} ./db:/pg`, '/pg'), [USUAL], true],
+    ['points PGDATA at a mount with other files', withOther, server(withOther.volumes, '/import'), [USUAL], true],
+    ['points PGDATA at a copy', withOther, server(withOther.volumes, '/import'), [USUAL, '/import'], false],
+    ['follows files that were moved', plain, server(`./data:${USUAL}`, `${USUAL}/pg`), [`${USUAL}/pg`], false],
+    ['moves PGDATA with the mount', plain, server('./data:/pg', '/pg/'), [USUAL], false],
+    ['mounts the parent folder', custom, server('.:/srv', '/srv/data'), ['/pg'], false],
+    ['spells out the usual PGDATA', plain, server(`./data:${USUAL}`, USUAL), [USUAL], false],
+    ['adds a mount', plain, withOther, [USUAL], false],
+    ['moves another mount', withOther, server(`./data:${USUAL} ./media:/in`), [USUAL], false],
+    ['moves the home of a client with its image', runs('postgres', HIGHER), server('./data:/work'), [], false],
+  ])('is judged by the files of a PostgreSQL if it %s', async (_name, before, after, folders, isHeld) => {
+    const shop = await deployShop({ db: before });
+    shop.sim.world.addImage('other');
+    shop.describeImage(USUAL, [USUAL], '17');
+    shop.describeContainer(before === custom ? '/pg' : USUAL, folders);
+    shop.sim.source.push(declare({ db: after }));
+    if (isHeld) await shop.expectHeld();
+    else expect((await shop.run('apply --yes')).code).toBe(0);
   });
 
-  it('is held if it mounts a database above the volume of its image, which hides the mount', async () => {
-    const shop = await deployShop({ db: runs('postgres', './data:/var/lib/postgresql/data') });
-    shop.describeImage('/var/lib/postgresql/data', ['/var/lib/postgresql/data']);
-    shop.sim.source.push(declare({ db: { ...runs('postgres', HIGHER), environment: ['TZ=UTC'] } }));
+  it('is held if it mistypes the PGDATA of a moved database that has no container', async () => {
+    const shop = await deployShop({ db: custom });
+    shop.describeImage(USUAL);
+    shop.sim.world.remove('shop-db-1');
+    shop.sim.source.push(declare({ db: server('./data:/srv/pg', '/srv/p_g') }));
     await shop.expectHeld();
   });
 
