@@ -43,6 +43,8 @@ export interface NewServer {
   readonly image: ImagePin;
   readonly user: string;
   readonly dataDirectory: string;
+  /** The data directory without a setting in the Compose file. */
+  readonly imageDirectory: string;
   /** Null if the image does not declare its version. */
   readonly major: number | null;
   /** Null unless the data directory is in a named volume or a folder. */
@@ -163,7 +165,8 @@ async function readNewServer(
   const own = targets.map((target) => ({ service, type: 'volume', source: '', target }));
   const mount = findHoldingMount([...own, ...listMounts(project, service)], dataDirectory);
   const major = parseMajor(defaults.environment['PG_MAJOR']);
-  return { image, user, dataDirectory, major, mount: mount && isDataMount(mount) ? mount : null };
+  const imageDirectory = POSTGRES.findDataDirectory(defaults.environment);
+  return { image, user, dataDirectory, imageDirectory, major, mount: mount && isDataMount(mount) ? mount : null };
 }
 
 export async function readDataDirectory({ engine }: Dependencies, id: string, signal: AbortSignal): Promise<string> {

@@ -6,7 +6,7 @@ import { getImageName } from '../../core/images/image-name.ts';
 import { isWithin } from '../../core/paths.ts';
 import { isDispensable, isServerStorage } from '../../core/protect/classify.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
-import { hasField, hasSameValue, listFieldPaths } from '../../core/state/service-fields.ts';
+import { hasSameValue, listFieldPaths, readMaskedFields } from '../../core/state/service-fields.ts';
 import { classifyMount, describePlace, isExpendable } from '../../core/storage/expendable.ts';
 import { contains, formatLocation, getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
 import type { Contents, DataFinding, DeployReview } from '../../core/storage/review.ts';
@@ -19,7 +19,7 @@ import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
 import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
 import { createLocator } from '../storage/swarm-nodes.ts';
-import { findMissedFiles, findMissedFolder, type MissedData } from './moved-database.ts';
+import { findMissedFiles, findMissedFolder, type MissedData, mayConfigure } from './moved-database.ts';
 
 /** The settings that can tell a program where its data is. */
 const PROGRAM_FIELD = /^(?:image|build|command|entrypoint|environment|working_dir|user|configs)(?:\.|$)/;
@@ -159,7 +159,7 @@ export async function listMovedTargets(
     const isLeft = isMoved && !isCovered;
     // Only database servers are known to keep their files in one place. For other programs, a new image or setting may
     // explain any path.
-    const mayBeMissed = isLeft && added.length === 1 && hasSameFiles(old, next);
+    const mayBeMissed = isLeft && hasSameFiles(old, next) && !added.some((one) => one !== mount && mayConfigure(one));
     const missed: MissedData | null =
       isLeft && isSameProgram(evaluated, use)
         ? { cause: 'its image and settings stay the same' }
@@ -169,7 +169,7 @@ export async function listMovedTargets(
             after,
             isMoved,
             hasSameImage: hasSameImage(evaluated, use),
-            hadOwnDirectory: hasField(old, DATA_DIRECTORY),
+            ownDirectory: readMaskedFields(old, DATA_DIRECTORY).find((value) => value.startsWith('/')),
           })));
     if (missed === null) continue;
     const contents = await inspect(deps, evaluated, use);

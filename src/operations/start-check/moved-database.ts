@@ -4,19 +4,28 @@ import { join, relative } from 'node:path';
 import { findHoldingMount } from '../../core/databases/data-directory.ts';
 import { findDeclaredServer, getCommandLine, listDataFolders } from '../../core/databases/data-folders.ts';
 import { POSTGRES } from '../../core/databases/postgres.ts';
-import { parseMajor } from '../../core/databases/upgrade.ts';
-import { ignoreCodes } from '../../core/fault.ts';
+import { parseMajor, readTagMajor } from '../../core/databases/upgrade.ts';
+import { ignoreCodes, ignoreFault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
-import { descend, findPathWithin, isAnonymous, isSameLocation, type Location } from '../../core/storage/location.ts';
+import {
+  cleanPath,
+  descend,
+  findPathWithin,
+  getHostPath,
+  isAnonymous,
+  isSameLocation,
+  type Location,
+} from '../../core/storage/location.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import { readServiceSettings } from '../../core/takeover/settings.ts';
 import { findNextServer, readDataDirectory } from '../databases/version-change.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
-import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
 import { createLocator } from '../storage/swarm-nodes.ts';
 
 const READ_TIMEOUT_MS = 60_000;
+const MAX_VERSION_BYTES = 100;
+const DIRECTORY_OPTION = /(?:^|\s)(?:-D\s*|(?:-c\s*|--)data[-_]directory=)["']?(\/[^\s"';]*)/;
 const CONFIGURATION_FILE = /\.(?:conf|cnf|ini|toml|xml|ya?ml)\b/;
 
 export interface ServiceChange {
@@ -25,7 +34,8 @@ export interface ServiceChange {
   /** The mounts that it will keep beyond its next container. */
   readonly after: readonly Use[];
   readonly hasSameImage: boolean;
-  readonly hadOwnDirectory: boolean;
+  /** The `PGDATA` in the deployed Compose file. */
+  readonly ownDirectory: string | undefined;
   /** Whether the mount in question gets another target. */
   readonly isMoved: boolean;
 }
@@ -44,59 +54,85 @@ const findPath = (mounts: readonly Use[], place: Location): string | undefined =
     return path === null ? [] : join(target, path);
   })[0];
 
+/** Returns null if the place has no files of a PostgreSQL, and undefined if Windlass cannot look there. */
+async function readMajorOnHost(
+  deps: Dependencies,
+  place: Location,
+  signal: AbortSignal,
+): Promise<number | null | undefined> {
+  const { hostFiles, payloads } = deps;
+  const host = (await hostFiles.getSides())?.node ?? hostFiles;
+  let folder = getHostPath(place);
+  if (folder === null) {
+    if (place.kind !== 'volume' || !payloads || place.share !== undefined) return undefined;
+    const volume = await payloads.inspectVolume(place.name, signal);
+    if (!volume) return null;
+    if (!(await host.inspect(volume.mountpoint))) return undefined;
+    folder = join(volume.mountpoint, place.subpath ?? '');
+  }
+  const file = join(folder, 'PG_VERSION');
+  if (!(await host.inspect(file))) return null;
+  return parseMajor(new TextDecoder().decode(await hostFiles.readOnNode(folder, file, MAX_VERSION_BYTES)));
+}
+
 /** Returns null unless `use` has the files of a PostgreSQL that would start without them. */
 export async function findMissedFiles(
   deps: Dependencies,
   evaluated: EvaluatedStack,
   use: Use,
-  { before, after, hasSameImage, hadOwnDirectory, isMoved }: ServiceChange,
+  { before, after, hasSameImage, ownDirectory, isMoved }: ServiceChange,
 ): Promise<MissedData | null> {
   const server = await findNextServer(deps, evaluated, use.service);
   if (!server) return null;
   const signal = AbortSignal.timeout(READ_TIMEOUT_MS);
-  const unmounted = `PostgreSQL looks in ${server.dataDirectory}, which no mount in git would hold`;
   const container = evaluated.index.observed.containers.find(({ id }) => id === use.container);
-  const directory =
+  const own = before.filter((other) => other.container === use.container);
+  const running =
     container && (await readDataDirectory(deps, container.id, signal).catch(ignoreCodes('NOT_PREVIEWED')));
-  if (!container || !directory) {
-    const usual = [server.dataDirectory, POSTGRES.findDataDirectory({})];
-    const mayHaveFiles = hadOwnDirectory || usual.some((path) => isWithin(path, use.target));
-    return isMoved && mayHaveFiles && !server.mount ? { cause: unmounted } : null;
-  }
-
-  const own = before.filter((other) => other.container === container.id);
-  const place = locate(use, directory);
+  const known = running || ownDirectory;
+  const directory = (known ? [known] : [server.imageDirectory, POSTGRES.findDataDirectory({})]).find(
+    (path) => findHoldingMount(own, path) === use,
+  );
+  const place = directory && locate(use, directory);
+  const nextPath = place && findPath(after, place);
   // The comparison of mounts finds the files that are no longer mounted.
-  const nextPath = findHoldingMount(own, directory) === use ? findPath(after, place) : undefined;
+  if (!place || !nextPath) return null;
   // Without a mount in git, only an anonymous volume can have the directory.
   const holders = server.mount ? after : after.filter(({ location }) => isAnonymous(location));
   const mount = findHoldingMount(holders, server.dataDirectory);
   const next = mount && locate(mount, server.dataDirectory);
-  if (nextPath === undefined || (next && isSameLocation(next, place))) return null;
+  const settings = readServiceSettings(await evaluated.resolved.project(signal), use.service);
+  const option = DIRECTORY_OPTION.exec(getCommandLine(settings))?.[1];
+  if ((next && isSameLocation(next, place)) || (option && cleanPath(option) === nextPath)) return null;
 
-  const readMajor = async (path: string): Promise<number | null> =>
-    parseMajor(await deps.engine.readFile(container.id, `${path}/PG_VERSION`, signal));
-  const major = await readMajor(directory);
-  // An upgrade, by a request or by the new image, puts the files of another version into their new place.
-  if (major === null || (server.mount && !hasSameImage && server.major !== major)) return null;
-  if (next) {
-    const path = findPath(own, next);
-    const node = await createLocator(deps, evaluated.index)(next);
-    const hasCopy =
-      path === undefined
-        ? holdsData(await inspectLocation(node, next, { stack: evaluated.name }))
-        : (await readMajor(path)) !== null;
-    if (hasCopy) return null;
-  }
-  return {
-    cause: server.mount ? `PostgreSQL would find no files in ${server.dataDirectory}` : unmounted,
-    cure: `revert the change, or set PGDATA to ${nextPath}, where the files will be`,
+  const readMajor = async (location: Location): Promise<number | null | undefined> => {
+    const path = findPath(own, location);
+    if (container && running && path !== undefined)
+      return parseMajor(await deps.engine.readFile(container.id, `${path}/PG_VERSION`, signal));
+    const node = await createLocator(deps, evaluated.index)(location);
+    if (!node) return undefined;
+    return readMajorOnHost(node, location, signal).catch((error: unknown) => ignoreFault(error) ?? undefined);
   };
+  const cure = `revert the change, or set PGDATA to ${nextPath}, where the files will be`;
+  const unmounted = { cause: `PostgreSQL looks in ${server.dataDirectory}, which no mount in git would hold`, cure };
+  const major = await readMajor(place);
+  if (major === undefined) return isMoved && !server.mount ? unmounted : null;
+  // An upgrade, by a request or by the new image, puts the files of another version into their new place. An image of an
+  // unknown version may be one, if that place is its own choice.
+  const nextMajor = server.major ?? readTagMajor(settings.image ?? '');
+  const isOtherVersion = nextMajor === null ? server.dataDirectory === server.imageDirectory : nextMajor !== major;
+  const mayUpgrade = server.mount && !hasSameImage && isOtherVersion;
+  if (major === null || mayUpgrade || (next && (await readMajor(next)) !== null)) return null;
+  return server.mount ? { cause: `PostgreSQL would find no files in ${server.dataDirectory}`, cure } : unmounted;
 }
 
+/** Whether a mount may bring the configuration that tells a server its new path. */
+export const mayConfigure = ({ target, isWritable }: Use): boolean =>
+  !isWritable || /\/etc(?:\/|$)|conf/.test(target) || CONFIGURATION_FILE.test(target);
+
 /**
- * Judges a mount that moves from `from` to `to`, for a known server whose image and configuration files can explain no new
- * path. PostgreSQL is left to `findMissedFiles`, because the folder of its images changes with their version.
+ * Judges a moved mount of a known server whose image and configuration files can explain no new path. PostgreSQL is left
+ * to `findMissedFiles`, because the folder of its images changes with their version.
  */
 export async function findMissedFolder(
   { resolved }: EvaluatedStack,

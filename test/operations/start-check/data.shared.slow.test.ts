@@ -100,9 +100,9 @@ describe('a commit', () => {
       { app: runs('redis:8', 'one:/var/lib/redis') },
     ],
     [
-      'moves the data of a server with an unrelated option',
+      'moves the data of a server with an unrelated option and mount',
       { app: runs('redis', 'one:/data') },
-      { app: { ...runs('redis', 'one:/srv'), command: '--appendonly yes' } },
+      { app: { ...runs('redis', 'one:/srv two:/logs'), command: '--appendonly yes' } },
     ],
     [
       'mounts the data of a server higher up',
@@ -237,6 +237,13 @@ describe('a commit', () => {
     ['moves PGDATA with the mount', plain, server('./data:/pg', '/pg/'), [USUAL], false],
     ['mounts the parent folder', custom, server('.:/srv', '/srv/data'), ['/pg'], false],
     ['spells out the usual PGDATA', plain, server(`./data:${USUAL}`, USUAL), [USUAL], false],
+    [
+      'names the new path in an option',
+      plain,
+      { ...server('./data:/pg'), command: '-c data_directory=/pg' },
+      [USUAL],
+      false,
+    ],
     ['adds a mount', plain, withOther, [USUAL], false],
     ['moves another mount', withOther, server(`./data:${USUAL} ./media:/in`), [USUAL], false],
     ['moves the home of a client with its image', runs('postgres', HIGHER), server('./data:/work'), [], false],
@@ -250,12 +257,34 @@ describe('a commit', () => {
     else expect((await shop.run('apply --yes')).code).toBe(0);
   });
 
-  it('is held if it mistypes the PGDATA of a moved database that has no container', async () => {
-    const shop = await deployShop({ db: custom });
+  it.each([
+    ['mistypes its new PGDATA', custom, server('./data:/srv/pg', '/srv/p_g'), 'data', true],
+    ['moves PGDATA into a subfolder', plain, server(`./data:${USUAL}`, `${USUAL}/pg`), 'data', true],
+    ['drops the subfolder', server(`./data:${USUAL}`, `${USUAL}/pg`), plain, 'data/pg', true],
+    ['follows files that were moved', plain, server(`./data:${USUAL}`, `${USUAL}/pg`), 'data/pg', false],
+    ['moves the home of a client', runs('postgres', HIGHER), server('./data:/work'), 'media', false],
+  ])('is judged by the files of a PostgreSQL without a container if it %s', async (_name, db, next, folder, isHeld) => {
+    const shop = await deployShop({ db });
     shop.describeImage(USUAL);
+    shop.write(`${folder}/PG_VERSION`);
     shop.sim.world.remove('shop-db-1');
-    shop.sim.source.push(declare({ db: server('./data:/srv/pg', '/srv/p_g') }));
-    await shop.expectHeld();
+    shop.sim.source.push(declare({ db: next }));
+    if (isHeld) await shop.expectHeld();
+    else expect((await shop.run('apply --yes')).code).toBe(0);
+  });
+
+  it.each([
+    ['postgres:17.2', true],
+    ['postgres:18', false],
+    ['other', true],
+  ])('judges a PGDATA beside the files by the tag of %s, which has no PG_MAJOR', async (image, isHeld) => {
+    const shop = await deployShop({ db: plain });
+    shop.sim.world.addImage(image);
+    shop.describeImage(USUAL, [], '');
+    shop.describeContainer();
+    shop.sim.source.push(declare({ db: server('./data:/pg', '/pg/data', image) }));
+    if (isHeld) await shop.expectHeld();
+    else expect((await shop.run('apply --yes')).code).toBe(0);
   });
 
   it('is deployed once the folder has been moved with its files', async () => {
