@@ -17,7 +17,7 @@ import {
 it.each(
   sweep(
     [THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE, NINTH_RELEASE],
-    [THIRD_RELEASE, NINTH_RELEASE],
+    [THIRD_RELEASE],
   ),
 )('restores the controller of release $name from its kit', { timeout: 240_000 }, async (release) => {
   await using installation = await Installation.unpack(release);

@@ -16,7 +16,7 @@ import { listRehearsals } from '../../src/state/rehearsal-results.ts';
 import { State } from '../../src/state/state.ts';
 import { openStoreMemory } from '../../src/state/store-memory.ts';
 import { getStorePlace } from '../../src/state/store-places.ts';
-import { sweep } from '../sweep.ts';
+import { everyNth, sweep } from '../sweep.ts';
 import {
   EIGHTH_RELEASE,
   ENGINE_GOLDENS,
@@ -49,15 +49,18 @@ describe.each(RELEASES)('the state directory of release $name', { timeout: 60_00
   afterAll(() => installation[Symbol.asyncDispose]());
 
   const goldens = release.listGoldens().filter((name) => !ENGINE_GOLDENS.includes(name));
-  it.each(goldens)('gives the recorded JSON for %s', async (name) => {
-    const { args, cwd, output } = release.readGolden(name);
-    // `backups show` says where the restic repositories are now, and the installation has moved since the recording.
-    const moved = JSON.parse(JSON.stringify(output).replaceAll(RECORDED_FOLDER, installation.folder));
-    const expected = name.startsWith('backups-show-restic') ? { ...moved, manifest: output.manifest } : output;
-    // Only the seventh release showed removed stacks without being asked to.
-    const flags = release === SEVENTH_RELEASE && ['get', 'get-removed'].includes(name) ? ['--removed'] : [];
-    expect(await installation.callJson([...args, ...flags], cwd)).toMatchObject(selectExpected(release, expected));
-  });
+  it.each(sweep(goldens, everyNth(release === RELEASES.at(-1) ? 1 : 3)))(
+    'gives the recorded JSON for %s',
+    async (name) => {
+      const { args, cwd, output } = release.readGolden(name);
+      // `backups show` says where the restic repositories are now, and the installation has moved since the recording.
+      const moved = JSON.parse(JSON.stringify(output).replaceAll(RECORDED_FOLDER, installation.folder));
+      const expected = name.startsWith('backups-show-restic') ? { ...moved, manifest: output.manifest } : output;
+      // Only the seventh release showed removed stacks without being asked to.
+      const flags = release === SEVENTH_RELEASE && ['get', 'get-removed'].includes(name) ? ['--removed'] : [];
+      expect(await installation.callJson([...args, ...flags], cwd)).toMatchObject(selectExpected(release, expected));
+    },
+  );
 
   it('decrypts the vault', async () => {
     expect(await installation.call(['vault', 'get', 'token', '--reveal'])).toBe('pinned value');
@@ -116,7 +119,7 @@ describe.each([
   });
 });
 
-describe.each(sweep([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE], [SECOND_RELEASE, FIFTH_RELEASE]))(
+describe.each(sweep([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE], [FIFTH_RELEASE]))(
   'release $name',
   { timeout: 60_000 },
   (release) => {

@@ -40,7 +40,7 @@ afterAll(async () => {
   if (images !== '') docker('rmi', '-f', ...new Set(images.split('\n')));
 });
 
-it('keeps the container if a changed context builds the same image', async () => {
+it('keeps the container if a changed context builds the same image', { tags: 'release-only' }, async () => {
   const before = containersOf(PROJECT);
   await apply({ [`stacks/${PROJECT}/web/notes`]: 'not copied' });
   expect(containersOf(PROJECT)).toEqual(before);

@@ -8,8 +8,9 @@ import { json } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import type { Notification } from '../../src/core/notify/notification.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
-import { type Settings, VARIANTS } from '../protect.ts';
+import { PROTECTED, type Settings, VARIANTS } from '../protect.ts';
 import { findServerProgram, GARAGE_KEYS, type Garage, startGarage } from '../servers.ts';
+import { sweep } from '../sweep.ts';
 
 const ARCHIVE_BYTES = 1_000_000;
 /** Room for two archives, and not for three. */
@@ -102,7 +103,7 @@ const expectFullAlert = (alerts: readonly Notification[], reason: string): void 
     expect.objectContaining({ reason, message: expect.stringContaining('quota is reached') }),
   );
 
-describe.concurrent.each(VARIANTS)('with the settings $name', (settings) => {
+describe.concurrent.each(sweep(VARIANTS, [PROTECTED]))('with the settings $name', (settings) => {
   it('a full main store alerts, keeps what is protected, and takes backups again after a prune', async (context) => {
     const world = await setUp(context, settings, 'main');
     const { fleet, notes, photos, run, backUp, listIds } = world;

@@ -54,7 +54,7 @@ const PATHS: readonly (readonly string[])[] = [
   [TRIAL, 'guides/find-out-why-not-ready.md'],
 ];
 
-const SAMPLE = /getting-started|restore\.md/;
+const SAMPLE = /getting-started|restore\.md#Follow git again/;
 /** These guides need no settle time in which a service could crash or a database could start. */
 const QUICK = /failed restore|as-a-team|left-behind|remove-a-stack|keep-secrets|run-a-job|apps-repository/;
 

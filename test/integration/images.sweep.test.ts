@@ -77,7 +77,9 @@ describe('an image of a private registry', () => {
     expect(await deploy({ web: `image: "${publish(user).image}"` })).toBe(user);
   });
 
-  it("is pulled and built upon with a credential helper that needs the caller's environment", async () => {
+  it("is pulled and built upon with a credential helper that needs the caller's environment", {
+    tags: 'release-only',
+  }, async () => {
     const [pulled, base] = [publish('helper').image, publish('base').image];
     const script = `[ "$1" = get ] || { echo {}; exit; }\nprintf '{"Username":"ci","Secret":"%s"}' "\${WLT_PASSWORD:?}"`;
     writeFileSync(join(fleet.dir, 'docker-credential-wlt'), `#!/bin/sh\n${script}\n`, { mode: 0o700 });

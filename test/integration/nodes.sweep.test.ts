@@ -191,7 +191,9 @@ describe('the fleet', () => {
     expect(await readInWeb(attic, '/www/index.html')).toBe('pushed during the outage');
   });
 
-  it('deploys to one node while the other drops all packets, and prunes nothing there', async () => {
+  it('deploys to one node while the other drops all packets, and prunes nothing there', {
+    tags: 'release-only',
+  }, async () => {
     const containers = await cellar.docker('ps', '--quiet', '--filter', 'label=com.docker.compose.project');
     await cellar.dropPackets();
     head = pushPage(attic, 'pushed past a silent node');

@@ -142,7 +142,7 @@ exec psql -c 'select pg_sleep(86400)'`,
   });
 });
 
-it.each(sweep(KINDS, ['restore to a new name']))('a %s with a plug names the database that it writes', async (kind) => {
+it.each(KINDS)('a %s with a plug names the database that it writes', { tags: 'release-only' }, async (kind) => {
   const { stack, archive } = await prepare('plug');
   const { target, args } = buildRequest(kind, stack, archive);
   // A copy must be told to use the provider of its original.

@@ -1,5 +1,5 @@
 // What an outage's message says, and which stops and exits are no outage.
-// `outages.sweep.slow.test.ts` has the table of states.
+// `outages.sweep.shared.slow.test.ts` has the table of states.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { App } from '../../../src/app/app.ts';
 import { migrateRows } from '../../../src/bootstrap/migrate-rows.ts';

@@ -37,7 +37,9 @@ export function describeLiveData(ui: Dashboard): void {
   }
 
   describe('live data', () => {
-    it('finds the old events of a stack or a commit below those of a busy stack, and loads older ones', async () => {
+    it('finds the old events of a stack or a commit below those of a busy stack, and loads older ones', {
+      tags: 'release-only',
+    }, async () => {
       const { mailer } = ui.sample.names;
       const atMs = Date.parse('2001-02-03T04:05:06Z');
       appendEvents([
@@ -75,7 +77,9 @@ export function describeLiveData(ui: Dashboard): void {
       await ui.checkLayout(phone, 'events-phone');
     });
 
-    it('shows the sections that were first opened while the controller was down', async () => {
+    it('shows the sections that were first opened while the controller was down', {
+      tags: 'release-only',
+    }, async () => {
       const { shop } = ui.sample.names;
       const page = await ui.open('/', { allowErrors: OUTAGE_ERRORS });
       await waitForConnection(page, 'Live');
@@ -128,7 +132,9 @@ export function describeLiveData(ui: Dashboard): void {
       await waitForConnection(page, 'Live');
     });
 
-    it('lists a host path under "Data in no backup" when it is deployed, and until it is gone', async () => {
+    it('lists a host path under "Data in no backup" when it is deployed, and until it is gone', {
+      tags: 'release-only',
+    }, async () => {
       const { names, folder } = ui.sample;
       const file = `stacks/${names.mailer}/compose.yaml`;
       const compose = createSampleFiles(names, 2, '')[file] ?? '';

@@ -17,6 +17,7 @@ import type { PayloadSource, Payloads } from '../../../src/ports/payloads.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
+import { named, sweep } from '../../sweep.ts';
 
 const image = 'windlass-test/web:1';
 const CALL = { ...QUIET_CALL, signal: never, stop: never, onPreview() {}, onItem() {}, async confirm() {} };
@@ -323,10 +324,15 @@ describe('files from git under a writable mount', () => {
     expect(readSite(site)).toBe('gone=old kind=old page=old');
   });
 
-  it.each([
-    ['a backup action', MIGRATION],
-    ['safeUpdates', { ...SAFE, hooks: { pre_update: [{ job: 'migrate' }] } }],
-  ])(
+  it.each(
+    sweep(
+      [
+        ['a backup action', MIGRATION],
+        ['safeUpdates', { ...SAFE, hooks: { pre_update: [{ job: 'migrate' }] } }],
+      ],
+      named('a backup action'),
+    ),
+  )(
     'are old in the first backup of %s and new for the migration, wherever a crash comes',
     async (_, settings) => {
       const run = async (process: CrashingProcess): Promise<void> => {

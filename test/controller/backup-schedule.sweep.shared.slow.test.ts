@@ -110,7 +110,7 @@ describe('a schedule', () => {
     expect(await archiveHours('shop')).toEqual([]);
   });
 
-  it('catches up once on the runs missed while no controller was running', async () => {
+  it('catches up once on the runs missed while no controller was running', { tags: 'release-only' }, async () => {
     const { sim, controller, start, archiveHours, backups } = await setUp();
     await sim.run(controller.stop());
     await sim.clock.advance(310 * MINUTE);
@@ -220,7 +220,7 @@ describe('a scheduled backup that fails', () => {
     expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['running']);
   });
 
-  it('leaves a turn to the other stacks', async () => {
+  it('leaves a turn to the other stacks', { tags: 'release-only' }, async () => {
     const files = ['blog', 'shop', 'wiki'].flatMap((name) => [
       [`stacks/${name}/compose.yaml`, compose],
       [`stacks/${name}/stack.yaml`, stack(HOURLY)],

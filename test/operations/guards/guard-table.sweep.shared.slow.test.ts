@@ -155,7 +155,7 @@ const runElsewhere =
 const BESIDE_BACKUP = ['abandon', 'heal', 'repair', 'resume', 'deploy-step', 'backup-step', 'drill'];
 const allBut = (...blocked: string[]) => Object.keys(BLOCKED_BY).filter((row) => !blocked.includes(row));
 
-/** Each with the rows that get access. test/controller/slow-work-table.sweep.slow.test.ts runs the real operations. */
+/** Each with the rows that get access. test/controller/slow-work-table.sweep.shared.slow.test.ts runs the real operations. */
 const ACTIVITY_STATES: Record<string, [(fleet: Fleet) => void, readonly string[]]> = {
   backup: [runElsewhere('backup', { kind: 'backup', isInTheWay: true }), BESIDE_BACKUP],
   'stopped-for-backup': [

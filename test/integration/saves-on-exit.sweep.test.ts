@@ -84,14 +84,14 @@ it('has the rows of a SQLite file that is mounted without its log, also after an
   expect(countRows()).toBe(50);
 });
 
-it('stops a SQLite server only once if the archive holds its log', async (context) => {
+it('stops a SQLite server only once if the archive holds its log', { tags: 'release-only' }, async (context) => {
   const { orderAndBackUp, countRows } = await deploy(context, 'folder');
   expect(await orderAndBackUp('20')).toBe(true);
   expect(await orderAndBackUp('30')).toBe(false);
   expect(countRows()).toBe(50);
 });
 
-it('has the rows that a server adds to its SQLite database on exit', async (context) => {
+it('has the rows that a server adds to its SQLite database on exit', { tags: 'release-only' }, async (context) => {
   const { orderAndBackUp, countRows } = await deploy(context, 'late');
   await orderAndBackUp('first');
   await orderAndBackUp('second');

@@ -30,6 +30,7 @@ import { memoryFolder } from '../sim/memory-folder.ts';
 import { MemoryForge } from '../sim/memory-forge.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
+import { sweep } from '../sweep.ts';
 
 const SEED = Number(process.env['WINDLASS_SEED'] ?? 126);
 const IMAGE = 'windlass-test/web:1';
@@ -268,97 +269,106 @@ const listStateFiles = (directory: string): string[] =>
     .filter((entry) => entry.isFile() && !entry.parentPath.includes('/stacks/shop/decrypted'))
     .map((entry) => join(entry.parentPath, entry.name));
 
-it.each(['compose', 'swarm'])('shows and stores no secret of a %s stack', { timeout: 240_000 }, async (runtime) => {
-  const { sim, forge, alerts, restart, declare, plant, startPrinting } = await createHost(runtime);
-  const leaks = new Map<string, string>();
-  const outputs = new Map<string, string>();
-  const search = (where: string, text: string): void => {
-    outputs.set(where, text);
-    const found = new Set(text.match(MARK)?.map((mark) => mark.slice(2, -1)));
-    if (found.size > 0) leaks.set(where, [...found].join(' '));
-  };
-  const run = async (...argv: string[]) => {
-    restart();
-    const result = await windlass(sim, argv, { redact: sim.deps.redact, input: '' });
-    search(`windlass ${argv.join(' ')}`, result.out + result.err);
-    return result;
-  };
-  const searchState = (when: string): void => {
-    for (const path of listStateFiles(sim.dir))
-      search(`${path.slice(sim.dir.length + 1)} ${when}`, readFileSync(path, 'latin1'));
-  };
+it.each(sweep(['compose', 'swarm'], ['compose']))(
+  'shows and stores no secret of a %s stack',
+  { timeout: 240_000 },
+  async (runtime) => {
+    const { sim, forge, alerts, restart, declare, plant, startPrinting } = await createHost(runtime);
+    const leaks = new Map<string, string>();
+    const outputs = new Map<string, string>();
+    const search = (where: string, text: string): void => {
+      outputs.set(where, text);
+      const found = new Set(text.match(MARK)?.map((mark) => mark.slice(2, -1)));
+      if (found.size > 0) leaks.set(where, [...found].join(' '));
+    };
+    const run = async (...argv: string[]) => {
+      restart();
+      const result = await windlass(sim, argv, { redact: sim.deps.redact, input: '' });
+      search(`windlass ${argv.join(' ')}`, result.out + result.err);
+      return result;
+    };
+    const searchState = (when: string): void => {
+      for (const path of listStateFiles(sim.dir))
+        search(`${path.slice(sim.dir.length + 1)} ${when}`, readFileSync(path, 'latin1'));
+    };
 
-  for (const version of [1, 2]) {
-    const secrets = await generateSecrets(version, SEED);
-    await plant(secrets, `greeting-${version}`);
-    await run('plan');
+    for (const version of [1, 2]) {
+      const secrets = await generateSecrets(version, SEED);
+      await plant(secrets, `greeting-${version}`);
+      await run('plan');
+      startPrinting(secrets);
+      const applied = await run('apply', '--yes');
+      expect(applied.code, applied.out + applied.err).toBe(0);
+      searchState(`after deploy ${version}`);
+    }
+    for (const argv of ['hooks run shop test', 'job run shop show', 'backup shop']) await run(...argv.split(' '));
+    const [archive] = JSON.parse((await run('backups', 'list', '-o', 'json')).out);
+
+    // The third version fails under a controller, which also reports on a pull request.
+    const secrets = await generateSecrets(3, SEED);
+    await plant(secrets, 'greeting-3');
     startPrinting(secrets);
-    const applied = await run('apply', '--yes');
-    expect(applied.code, applied.out + applied.err).toBe(0);
-    searchState(`after deploy ${version}`);
-  }
-  for (const argv of ['hooks run shop test', 'job run shop show', 'backup shop']) await run(...argv.split(' '));
-  const [archive] = JSON.parse((await run('backups', 'list', '-o', 'json')).out);
-
-  // The third version fails under a controller, which also reports on a pull request.
-  const secrets = await generateSecrets(3, SEED);
-  await plant(secrets, 'greeting-3');
-  startPrinting(secrets);
-  sim.world.setBehaviour(IMAGE, { kind: 'unhealthy' });
-  const tip = sim.source.head;
-  forge.open({ headCommit: sim.source.push(declare('proposed')) });
-  sim.source.push(declare('greeting-3'));
-  sim.source.head = tip;
-  restart();
-  const controller = await startTestServer(sim);
-  await controller.startController();
-  for (let second = 0; second < 900 && (alerts.length === 0 || forge.comments.size === 0); second += 5)
-    await sim.run(sim.clock.sleep(5_000));
-  search('metrics', await (await controller.fetch('/metrics')).text());
-  await controller.close();
-  search('log', JSON.stringify(controller.log));
-  search('alerts', JSON.stringify(alerts));
-  search('comments', JSON.stringify([forge.commentsOn(1), [...forge.statuses.values()]]));
-  searchState('after the failure');
-  sim.world.setBehaviour(IMAGE, null);
-
-  // A fourth version is pending, so that plans compare secrets.
-  await plant(await generateSecrets(4, SEED), 'greeting-4');
-  const [hook] = sim.deps.store.runs({ stack: 'shop' }).flatMap(({ hooks = [] }) => hooks);
-  const samples = {
-    ...{ STACK: 'shop', SERVICE: 'web', 'SERVICE=N': 'web=1', PHASE: 'test', JOB: 'show', KEY: 'login' },
-    ...{ ARCHIVE: archive?.id, RUN: `${hook?.phase}-${hook?.startedAtMs}`, TIMEOUTMS: '1000' },
-  };
-  const call = async (route: Route): Promise<void> => {
+    sim.world.setBehaviour(IMAGE, { kind: 'unhealthy' });
+    const tip = sim.source.head;
+    forge.open({ headCommit: sim.source.push(declare('proposed')) });
+    sim.source.push(declare('greeting-3'));
+    sim.source.head = tip;
     restart();
-    const server = await startTestServer(sim);
-    const response = await sim.run(server.fetch(toUrl(route, samples), { method: route.method }));
-    // The stream of events never ends, so closing the server ends it.
-    const body = response.text();
-    if (route.id !== 'streamEvents') await sim.run(body);
-    await server.close();
-    search(`${route.method} ${route.path}`, (await body) + JSON.stringify(server.log));
-  };
-  const runAll = async (commands: readonly Command[]): Promise<void> => {
-    const arguments_ = { ...samples, ID: archive?.id, FILE: join(sim.dir, 'written'), FOLDER: join(sim.dir, 'folder') };
-    for (const command of commands) for (const argv of listInvocations(command, arguments_)) await run(...argv);
-  };
-  // What only reads comes first, while there is most to show.
-  const changes = ({ drains, flags, path }: Command): boolean =>
-    Boolean(drains || flags?.['yes'] || path[0] === 'vault');
-  for (const route of ROUTES.filter(({ method }) => method === 'GET')) await call(route);
-  await runAll(COMMANDS.filter((command) => !changes(command)));
-  for (const route of ROUTES.filter(({ method }) => method !== 'GET')) await call(route);
-  await runAll(COMMANDS.filter(changes));
-  searchState('at the end');
+    const controller = await startTestServer(sim);
+    await controller.startController();
+    for (let second = 0; second < 900 && (alerts.length === 0 || forge.comments.size === 0); second += 5)
+      await sim.run(sim.clock.sleep(5_000));
+    search('metrics', await (await controller.fetch('/metrics')).text());
+    await controller.close();
+    search('log', JSON.stringify(controller.log));
+    search('alerts', JSON.stringify(alerts));
+    search('comments', JSON.stringify([forge.commentsOn(1), [...forge.statuses.values()]]));
+    searchState('after the failure');
+    sim.world.setBehaviour(IMAGE, null);
 
-  expect(Object.fromEntries(leaks)).toEqual({});
-  // The search must have seen the places that quote a service. The simulator runs no command in a Swarm task.
-  const ofCommands = runtime === 'compose' ? ['windlass job log shop show', 'windlass hooks log shop test'] : [];
-  for (const where of ['windlass logs shop', 'windlass history shop -o json', 'GET /stacks/{id}/logs', ...ofCommands])
-    expect(outputs.get(where), where).toContain('[redacted]');
-  for (const where of ['windlass plan --steps', 'windlass render shop', 'GET /plan'])
-    expect(outputs.get(where), where).toContain('greeting-4');
-  expect(alerts).not.toEqual([]);
-  expect(outputs.get('comments')).toContain('### Plan');
-});
+    // A fourth version is pending, so that plans compare secrets.
+    await plant(await generateSecrets(4, SEED), 'greeting-4');
+    const [hook] = sim.deps.store.runs({ stack: 'shop' }).flatMap(({ hooks = [] }) => hooks);
+    const samples = {
+      ...{ STACK: 'shop', SERVICE: 'web', 'SERVICE=N': 'web=1', PHASE: 'test', JOB: 'show', KEY: 'login' },
+      ...{ ARCHIVE: archive?.id, RUN: `${hook?.phase}-${hook?.startedAtMs}`, TIMEOUTMS: '1000' },
+    };
+    const call = async (route: Route): Promise<void> => {
+      restart();
+      const server = await startTestServer(sim);
+      const response = await sim.run(server.fetch(toUrl(route, samples), { method: route.method }));
+      // The stream of events never ends, so closing the server ends it.
+      const body = response.text();
+      if (route.id !== 'streamEvents') await sim.run(body);
+      await server.close();
+      search(`${route.method} ${route.path}`, (await body) + JSON.stringify(server.log));
+    };
+    const runAll = async (commands: readonly Command[]): Promise<void> => {
+      const arguments_ = {
+        ...samples,
+        ID: archive?.id,
+        FILE: join(sim.dir, 'written'),
+        FOLDER: join(sim.dir, 'folder'),
+      };
+      for (const command of commands) for (const argv of listInvocations(command, arguments_)) await run(...argv);
+    };
+    // What only reads comes first, while there is most to show.
+    const changes = ({ drains, flags, path }: Command): boolean =>
+      Boolean(drains || flags?.['yes'] || path[0] === 'vault');
+    for (const route of ROUTES.filter(({ method }) => method === 'GET')) await call(route);
+    await runAll(COMMANDS.filter((command) => !changes(command)));
+    for (const route of ROUTES.filter(({ method }) => method !== 'GET')) await call(route);
+    await runAll(COMMANDS.filter(changes));
+    searchState('at the end');
+
+    expect(Object.fromEntries(leaks)).toEqual({});
+    // The search must have seen the places that quote a service. The simulator runs no command in a Swarm task.
+    const ofCommands = runtime === 'compose' ? ['windlass job log shop show', 'windlass hooks log shop test'] : [];
+    for (const where of ['windlass logs shop', 'windlass history shop -o json', 'GET /stacks/{id}/logs', ...ofCommands])
+      expect(outputs.get(where), where).toContain('[redacted]');
+    for (const where of ['windlass plan --steps', 'windlass render shop', 'GET /plan'])
+      expect(outputs.get(where), where).toContain('greeting-4');
+    expect(alerts).not.toEqual([]);
+    expect(outputs.get('comments')).toContain('### Plan');
+  },
+);

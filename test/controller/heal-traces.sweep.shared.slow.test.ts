@@ -15,6 +15,7 @@ import { openSimContainerEngine } from '../sim/docker/container-engine.ts';
 import { never } from '../sim/restore-world.ts';
 import { type SelectWrite, Trace } from '../sim/trace.ts';
 import { ControllerProcess } from '../simulation/controller-process.ts';
+import { everyNth, sweep } from '../sweep.ts';
 import { compose, type SlowStep, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 // A killed controller must not go on renewing its leases.
@@ -366,7 +367,7 @@ const KINDS: readonly (readonly [string, string, (shop: Shop) => Promise<void>])
 const CRASHES: readonly RegExp[] = [/"heal, running/, /^engine (start|up) /];
 
 describe('the trace of a heal', { timeout: 300_000 }, () => {
-  it.each(KINDS)('is unchanged for %s', async (name, settings, tell) => {
+  it.each(sweep(KINDS, everyNth(3)))('is unchanged for %s', async (name, settings, tell) => {
     const traces: string[] = [];
     // A heal during a step has no run of its own.
     for (const crash of [null, ...CRASHES.slice(name.startsWith('during-') ? 1 : 0)]) {
