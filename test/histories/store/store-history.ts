@@ -15,7 +15,13 @@ import { isGood, type StoreSetup, StoreWorld, selectStore } from './world.ts';
  */
 export type HistoryKind = 'short' | 'long' | 'troubles';
 
-const MIN_BACKUPS = { short: 8, long: 60, troubles: 8 };
+/**
+ * Beside the last archives, a store keeps the newest that has passed a drill, and a newer one whose drill result a
+ * trouble has withdrawn. Whether those are among the last ones depends on the weekday on which the history starts.
+ */
+const MAX_KEPT = KEEP_LAST + 2;
+/** The judge expects half of the archives to have expired. */
+const MIN_BACKUPS = { short: 2 * MAX_KEPT, long: 60, troubles: 2 * MAX_KEPT };
 /** A history of troubles takes these in turn, by its seed. The others take the first. */
 const SETUPS: readonly StoreSetup[] = [
   { format: 'restic', hasReplica: true },
