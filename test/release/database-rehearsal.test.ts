@@ -13,10 +13,11 @@ const HEAD = 'apiVersion: windlass/v1\n';
 const fleet = new Fleet({ settings: PROTECTED });
 const folder = join(fleet.dir, 'srv');
 
-const declare = ({ directory = 'main', migration = 'SELECT 1' }) => ({
+const declare = ({ directory = 'main', command = 'postgres', migration = 'SELECT 1' }) => ({
   [`stacks/${STACK}/compose.yaml`]: `services:
   db:
     image: ${POSTGRES_15_IMAGE.tag}
+    command: ${command}
     environment: { POSTGRES_PASSWORD: for-the-test, PGDATA: /var/lib/postgresql/data/${directory}, MIGRATION: "${migration}" }
     volumes: ["${folder}:/var/lib/postgresql/data"]
     healthcheck: { test: pg_isready -h 127.0.0.1, interval: 2s, start_period: 5m }
@@ -53,7 +54,16 @@ it('lists the tables that a migration drops or empties', async () => {
   expect(result.lostTables).toEqual([expect.stringContaining('carts'), expect.stringContaining('drafts')]);
 });
 
+it('fails an update whose PGDATA has no files, before it starts a server there', async () => {
+  expect(await rehearse({ directory: 'other' })).toMatchObject({
+    outcome: 'failed',
+    message: expect.stringContaining('PostgreSQL would find no files in /var/lib/postgresql/data/other'),
+  });
+});
+
 it('fails an update that starts an empty server, although a migration creates a table in it', async () => {
-  const result = await rehearse({ directory: 'other', migration: 'CREATE TABLE orders ()' });
+  // Only the rehearsal can notice a directory that is chosen inside the container.
+  const command = 'env PGDATA=/var/lib/postgresql/data/other docker-entrypoint.sh postgres';
+  const result = await rehearse({ command, migration: 'CREATE TABLE orders ()' });
   expect(result, result.message).toMatchObject({ outcome: 'failed', step: 'tables', code: 'ROWS_DIFFER' });
 });
