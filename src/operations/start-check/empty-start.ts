@@ -167,9 +167,10 @@ export async function listMovedTargets(
           (await findMissedFiles(deps, evaluated, use, {
             before,
             after,
+            others: defined.filter((other) => other.service !== service),
             isMoved,
             hasSameImage: hasSameImage(evaluated, use),
-            ownDirectory: readMaskedFields(old, DATA_DIRECTORY).find((value) => value.startsWith('/')),
+            ownDirectory: readMaskedFields(old, DATA_DIRECTORY).find((value) => /^[/~]/.test(value)),
           })));
     if (missed === null) continue;
     const contents = await inspect(deps, evaluated, use);

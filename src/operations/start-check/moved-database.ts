@@ -33,8 +33,10 @@ export interface ServiceChange {
   readonly before: readonly Use[];
   /** The mounts that it will keep beyond its next container. */
   readonly after: readonly Use[];
+  /** The mounts that the other services will have. */
+  readonly others: readonly Use[];
   readonly hasSameImage: boolean;
-  /** The `PGDATA` in the deployed Compose file. */
+  /** The `PGDATA` in the deployed Compose file, which is masked if it contains a secret value. */
   readonly ownDirectory: string | undefined;
   /** Whether the mount in question gets another target. */
   readonly isMoved: boolean;
@@ -80,7 +82,7 @@ export async function findMissedFiles(
   deps: Dependencies,
   evaluated: EvaluatedStack,
   use: Use,
-  { before, after, hasSameImage, ownDirectory, isMoved }: ServiceChange,
+  { before, after, others, hasSameImage, ownDirectory, isMoved }: ServiceChange,
 ): Promise<MissedData | null> {
   const server = await findNextServer(deps, evaluated, use.service);
   if (!server) return null;
@@ -89,7 +91,8 @@ export async function findMissedFiles(
   const own = before.filter((other) => other.container === use.container);
   const running =
     container && (await readDataDirectory(deps, container.id, signal).catch(ignoreCodes('NOT_PREVIEWED')));
-  const known = running || ownDirectory;
+  const isUnknown = !running && ownDirectory?.startsWith('~') === true;
+  const known = running || (isUnknown ? use.target : ownDirectory);
   const directory = (known ? [known] : [server.imageDirectory, POSTGRES.findDataDirectory({})]).find(
     (path) => findHoldingMount(own, path) === use,
   );
@@ -101,9 +104,14 @@ export async function findMissedFiles(
   const holders = server.mount ? after : after.filter(({ location }) => isAnonymous(location));
   const mount = findHoldingMount(holders, server.dataDirectory);
   const next = mount && locate(mount, server.dataDirectory);
-  const settings = readServiceSettings(await evaluated.resolved.project(signal), use.service);
+  const project = await evaluated.resolved.project(signal);
+  const settings = readServiceSettings(project, use.service);
   const option = DIRECTORY_OPTION.exec(getCommandLine(settings))?.[1];
-  if ((next && isSameLocation(next, place)) || (option && cleanPath(option) === nextPath)) return null;
+  if ((!isUnknown && next && isSameLocation(next, place)) || (option && cleanPath(option) === nextPath)) return null;
+  // A tool may have the server's image and share its files.
+  const isServer = ({ service }: Use): boolean =>
+    findDeclaredServer(readServiceSettings(project, service))?.product === 'PostgreSQL';
+  if (!isServer(use) && others.some((other) => findPath([other], place) && isServer(other))) return null;
 
   const readMajor = async (location: Location): Promise<number | null | undefined> => {
     const path = findPath(own, location);
@@ -113,6 +121,12 @@ export async function findMissedFiles(
     if (!node) return undefined;
     return readMajorOnHost(node, location, signal).catch((error: unknown) => ignoreFault(error) ?? undefined);
   };
+  const cause = `PostgreSQL would find no files in ${server.dataDirectory}`;
+  // Wherever the files were, the same server must find them in its next directory.
+  if (isUnknown)
+    return hasSameImage && (!next || (await readMajor(next)) === null)
+      ? { cause, cure: 'revert the change, or set PGDATA to the folder that has the files' }
+      : null;
   const cure = `revert the change, or set PGDATA to ${nextPath}, where the files will be`;
   const unmounted = { cause: `PostgreSQL looks in ${server.dataDirectory}, which no mount in git would hold`, cure };
   const major = await readMajor(place);
@@ -123,7 +137,7 @@ export async function findMissedFiles(
   const isOtherVersion = nextMajor === null ? server.dataDirectory === server.imageDirectory : nextMajor !== major;
   const mayUpgrade = server.mount && !hasSameImage && isOtherVersion;
   if (major === null || mayUpgrade || (next && (await readMajor(next)) !== null)) return null;
-  return server.mount ? { cause: `PostgreSQL would find no files in ${server.dataDirectory}`, cure } : unmounted;
+  return server.mount ? { cause, cure } : unmounted;
 }
 
 /** Whether a mount may bring the configuration that tells a server its new path. */

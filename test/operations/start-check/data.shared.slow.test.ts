@@ -257,7 +257,15 @@ describe('a commit', () => {
     else expect((await shop.run('apply --yes')).code).toBe(0);
   });
 
+  // The state masks whatever looks like a credential.
+  const MASKED = 'cluster://a:b@c';
+  const masked = server(`./data:${USUAL}`, `${USUAL}/${MASKED}`);
+
   it.each([
+    ['changes a masked PGDATA', masked, server(`./data:${USUAL}`, `${USUAL}/pg`), `data/${MASKED}`, true],
+    ['drops a masked PGDATA', masked, plain, `data/${MASKED}`, true],
+    ['follows files from a masked PGDATA', masked, server(`./data:${USUAL}`, `${USUAL}/pg`), 'data/pg', false],
+    ['adds a mount beside a masked PGDATA', masked, { ...masked, volumes: withOther.volumes }, `data/${MASKED}`, false],
     ['mistypes its new PGDATA', custom, server('./data:/srv/pg', '/srv/p_g'), 'data', true],
     ['moves PGDATA into a subfolder', plain, server(`./data:${USUAL}`, `${USUAL}/pg`), 'data', true],
     ['drops the subfolder', server(`./data:${USUAL}`, `${USUAL}/pg`), plain, 'data/pg', true],
@@ -269,6 +277,22 @@ describe('a commit', () => {
     shop.write(`${folder}/PG_VERSION`);
     shop.sim.world.remove('shop-db-1');
     shop.sim.source.push(declare({ db: next }));
+    if (isHeld) await shop.expectHeld();
+    else expect((await shop.run('apply --yes')).code).toBe(0);
+  });
+
+  const tool = (path: string) => ({ ...runs('postgres', `./data:${path}`), entrypoint: `du -s ${path}` });
+  const wrapped = (path: string) => ({ ...runs('postgres', `./data:${path}`), entrypoint: `/start ${path}` });
+
+  it.each([
+    ['a tool that shares them', { db: plain, app: tool(USUAL) }, { db: plain, app: tool('/source') }, false],
+    ['the server beside a tool', { db: plain, app: tool(USUAL) }, { db: server(HIGHER), app: tool(USUAL) }, true],
+    ['a server with its own entrypoint', { db: wrapped(USUAL) }, { db: wrapped('/pg') }, true],
+  ])('tells who owns the files of a PostgreSQL if it moves the mount of %s', async (_name, before, after, isHeld) => {
+    const shop = await deployShop(before);
+    shop.describeImage(USUAL, [], '17');
+    shop.describeContainer();
+    shop.sim.source.push(declare(after));
     if (isHeld) await shop.expectHeld();
     else expect((await shop.run('apply --yes')).code).toBe(0);
   });
