@@ -64,9 +64,9 @@ export class NodeController {
       owns: (stack) => getNodeName(stack) === node,
     };
     this.scope = scope;
-    const releaseOtherNodes = (): void => parts.dependencyWaits.releaseOtherNodes(node);
+    const releaseDependents = (): void => parts.dependencyWaits.releaseByNode(node);
     const monitor = new NodeMonitor(scope, parts.fleetStatus, {
-      onOutage: releaseOtherNodes,
+      onOutage: releaseDependents,
       onReachable: () => {
         if (scope.isOnlyNode) return;
         void this.recovery.resumeRestores();
@@ -78,7 +78,7 @@ export class NodeController {
     const pruner = new Pruner(scope, parts.deploys, recovery);
     this.monitor = monitor;
     this.recovery = recovery;
-    this.resync = new Resync(scope, { ...parts, monitor, recovery, pruner, onEvaluated: releaseOtherNodes });
+    this.resync = new Resync(scope, { ...parts, monitor, recovery, pruner, onEvaluated: releaseDependents });
     this.#stacks = new StackReconciler(scope, { ...parts, monitor, recovery, resync: this.resync });
   }
 

@@ -1,12 +1,13 @@
 // Tests that production waits for staging, which is made from the same Compose file.
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { EffectiveRevisions } from '../../src/operations/reconcile/effective-revision.ts';
 import { compose, SlowWorkFleet } from './slow-work-fleet.ts';
 
 const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
 const MINUTE_MS = 60_000;
 
-/** Both stacks have run the versions 1 and 2. Staging is suspended, and a service of production is unhealthy. */
-async function breakProduction() {
+/** Both stacks have run the versions 1 and 2. */
+async function deployBoth() {
   const fleet = await SlowWorkFleet.deploy();
   const { sim, commands, call } = fleet;
   const release = (version: number) => sim.source.push({ 'staging/compose.yaml': compose(version) });
@@ -19,11 +20,18 @@ async function breakProduction() {
     await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
   }
   await fleet.startController();
+  const runs = (version: number) => () =>
+    sim.world.containersOf('production').some(({ spec }) => spec.labels.version === String(version));
+  return { fleet, release, runs };
+}
+
+/** Staging is suspended, and a service of production is unhealthy. */
+async function breakProduction() {
+  const { fleet, release, runs } = await deployBoth();
+  const { sim, commands, call } = fleet;
   await sim.run(commands.stacks.suspend({ stack: 'staging', reason: 'later', untilMs: 0 }, call));
   sim.world.setHealth('production-web-1', 'unhealthy');
   await fleet.until(() => sim.deps.store.conditions('production').some(({ reason }) => reason === 'Unhealthy'));
-  const runs = (version: number) => () =>
-    sim.world.containersOf('production').some(({ spec }) => spec.labels.version === String(version));
   return { fleet, release, runs };
 }
 
@@ -39,4 +47,39 @@ it('lets production return to a version that it has run', async () => {
   const { fleet, release, runs } = await breakProduction();
   release(1);
   expect(await fleet.within(MINUTE_MS, runs(1))).toBe(true);
+});
+
+it('keeps a new version from production if a crash reconciles it before staging is evaluated', async () => {
+  const { fleet, release, runs } = await deployBoth();
+  const gate = Promise.withResolvers<void>();
+  const { evaluate } = EffectiveRevisions.prototype;
+  let isEvaluating = false;
+  const spy = vi.spyOn(EffectiveRevisions.prototype, 'evaluate').mockImplementation(async function (names, ...rest) {
+    if (names.includes('staging') && rest[0].revision.commit !== before) {
+      isEvaluating = true;
+      await gate.promise;
+    }
+    return evaluate.call(this, names, ...rest);
+  });
+  onTestFinished(() => {
+    gate.resolve();
+    spy.mockRestore();
+  });
+  const before = fleet.sim.deps.store.conditions('staging').find(({ type }) => type === 'Ready')?.revision;
+  release(3);
+  await fleet.until(() => isEvaluating);
+  fleet.sim.world.remove('production-web-1');
+  expect(await fleet.within(MINUTE_MS, runs(3))).toBe(false);
+  gate.resolve();
+  expect(await fleet.within(2 * MINUTE_MS, runs(3))).toBe(true);
+});
+
+it('deploys a change of production alone', async () => {
+  const { fleet } = await deployBoth();
+  fleet.sim.source.push({
+    'production/stack.yaml': `${HEAD}files: [../staging/compose.yaml, more.yaml]\ndependsOn: [staging]\n`,
+    'production/more.yaml': 'services: { web: { labels: { tier: live } } }',
+  });
+  const isLabelled = () => fleet.sim.world.containersOf('production').some(({ spec }) => spec.labels.tier === 'live');
+  expect(await fleet.within(MINUTE_MS, isLabelled)).toBe(true);
 });
