@@ -8,7 +8,7 @@ import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { listEarlierCopies } from '../operations/reconcile/earlier-copies.ts';
 import { needsWork } from '../operations/reconcile/needs-work.ts';
 import { isDown, isServing, isUrgentFor } from '../operations/reconcile/outages.ts';
-import { hasRunVersion, isPromotedFrom, returnsPast } from '../operations/reconcile/promotion.ts';
+import { returnsPast } from '../operations/reconcile/promotion.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { findActivityInTheWay } from '../state/activities.ts';
 import type { ControllerScope } from './scope.ts';
@@ -17,8 +17,6 @@ export interface AwaitedStack extends UnreadyDependency {
   readonly dependency: Dependency['kind'];
   /** Set if the deploy fixes a stack that is down. It needs a provider that works, even if that is not up to date. */
   readonly isUrgent?: boolean;
-  /** Set if the deploy is a release that the provider must try first. */
-  readonly isPromotion?: boolean;
 }
 
 const WAITING_REASONS: ReadonlySet<Condition['reason']> = new Set([
@@ -30,13 +28,6 @@ const WAITING_REASONS: ReadonlySet<Condition['reason']> = new Set([
   'WaitingForBackup',
   'DependencyNotReady',
 ]);
-
-/**
- * Another node may be slower. On the same node, an event can reconcile a stack before the new commit has queued its
- * provider, which must not let a release skip that provider.
- */
-const needsCurrentStatus = (dependent: string, { provider, isPromotion }: AwaitedStack): boolean =>
-  isPromotion === true || getNodeName(provider) !== getNodeName(dependent);
 
 export class DependencyWaits {
   readonly #scope: ControllerScope;
@@ -75,12 +66,7 @@ export class DependencyWaits {
     const { deps } = this.#scope;
     return evaluated.dependencies
       .filter(({ stack, kind }) => kind !== 'declared' || !returnsPast(deps, evaluated, stack))
-      .map(({ stack, kind }) => ({
-        provider: stack,
-        dependency: kind,
-        isUrgent: isUrgentFor(deps, evaluated, stack),
-        isPromotion: isPromotedFrom(deps, evaluated, stack) && !hasRunVersion(deps, evaluated),
-      }))
+      .map(({ stack, kind }) => ({ provider: stack, dependency: kind, isUrgent: isUrgentFor(deps, evaluated, stack) }))
       .filter((awaited) => this.#mustWait(evaluated.name, awaited));
   }
 
@@ -115,7 +101,7 @@ export class DependencyWaits {
    */
   releaseByNode(node: string): void {
     for (const [stack, awaited] of [...this.#waiting]) {
-      if (getNodeName(awaited.provider) !== node || !needsCurrentStatus(stack, awaited)) continue;
+      if (getNodeName(awaited.provider) !== node) continue;
       if (awaited.earlierCopy || !this.#mustWait(stack, awaited)) this.#requeue(stack, awaited);
     }
   }
@@ -157,10 +143,10 @@ export class DependencyWaits {
 
   /**
    * Whether `dependent` must still wait for `provider`. A Ready status is not enough if the provider is queued or being
-   * reconciled, or if it may lag, because that status may describe an older commit.
+   * reconciled, or if it describes an older commit: an event can reconcile the dependent before the new commit has
+   * queued the provider. On another node, which may be slower, no status of an older commit counts.
    */
-  #mustWait(dependent: string, awaited: AwaitedStack): boolean {
-    const { provider, dependency, isUrgent } = awaited;
+  #mustWait(dependent: string, { provider, dependency, isUrgent }: AwaitedStack): boolean {
     const { deps, queue, revision } = this.#scope;
     // A provider that has yet to create what the stack uses is needed in its new version.
     const acceptsDeployed = isUrgent && dependency === 'declared' && isServing(deps, provider);
@@ -168,8 +154,9 @@ export class DependencyWaits {
     if (queue.isBusy(provider)) return true;
     if (dependency === 'co-creator') return false;
     const ready = this.#readReady(provider);
-    const mayLag = needsCurrentStatus(dependent, awaited) && !revision.isRequestStack(provider);
-    return (ready?.status !== 'True' && !acceptsDeployed) || (mayLag && ready?.revision !== revision.commit);
+    const lags = ready?.revision !== revision.commit && !revision.isRequestStack(provider);
+    if (ready?.status === 'True') return lags;
+    return !acceptsDeployed || (lags && getNodeName(provider) !== getNodeName(dependent));
   }
 
   #readReady(stack: string): Condition | undefined {

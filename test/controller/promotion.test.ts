@@ -1,4 +1,4 @@
-// Tests that production waits for staging, which is made from the same Compose file.
+// Tests that a stack waits for its dependency, above all production for staging, which is made from the same Compose file.
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { EffectiveRevisions } from '../../src/operations/reconcile/effective-revision.ts';
 import { compose, SlowWorkFleet } from './slow-work-fleet.ts';
@@ -49,13 +49,14 @@ it('lets production return to a version that it has run', async () => {
   expect(await fleet.within(MINUTE_MS, runs(1))).toBe(true);
 });
 
-it('keeps a new version from production if a crash reconciles it before staging is evaluated', async () => {
-  const { fleet, release, runs } = await deployBoth();
+/** Pushes a commit and removes a container of `dependent` while the evaluation of `provider` is held up. */
+async function crashAsCommitArrives(fleet: SlowWorkFleet, provider: string, dependent: string, push: () => void) {
   const gate = Promise.withResolvers<void>();
+  const before = fleet.sim.deps.store.conditions(provider).find(({ type }) => type === 'Ready')?.revision;
   const { evaluate } = EffectiveRevisions.prototype;
   let isEvaluating = false;
   const spy = vi.spyOn(EffectiveRevisions.prototype, 'evaluate').mockImplementation(async function (names, ...rest) {
-    if (names.includes('staging') && rest[0].revision.commit !== before) {
+    if (names.includes(provider) && rest[0].revision.commit !== before) {
       isEvaluating = true;
       await gate.promise;
     }
@@ -65,14 +66,50 @@ it('keeps a new version from production if a crash reconciles it before staging 
     gate.resolve();
     spy.mockRestore();
   });
-  const before = fleet.sim.deps.store.conditions('staging').find(({ type }) => type === 'Ready')?.revision;
-  release(3);
+  push();
   await fleet.until(() => isEvaluating);
-  fleet.sim.world.remove('production-web-1');
+  fleet.sim.world.remove(`${dependent}-web-1`);
+  return gate.resolve;
+}
+
+it('keeps a new version from production if a crash reconciles it before staging is evaluated', async () => {
+  const { fleet, release, runs } = await deployBoth();
+  const goOn = await crashAsCommitArrives(fleet, 'staging', 'production', () => release(3));
   expect(await fleet.within(MINUTE_MS, runs(3))).toBe(false);
-  gate.resolve();
+  goOn();
   expect(await fleet.within(2 * MINUTE_MS, runs(3))).toBe(true);
 });
+
+it.each([
+  ['changes', 2],
+  ['leaves as it is', 1],
+])(
+  'heals a stack and keeps its update back until its dependency is evaluated, which the commit %s',
+  async (_, wanted) => {
+    const fleet = await SlowWorkFleet.deploy();
+    const { sim, commands, call } = fleet;
+    const client = (version: number) =>
+      `services: { web: { image: "windlass-test/web:1", labels: { version: "${version}" } } }`;
+    const readVersion = (stack: string) =>
+      sim.world.containersOf(stack).find(({ spec }) => spec.labels.version)?.spec.labels.version;
+    sim.source.push({
+      'api/compose.yaml': compose(1),
+      'api/stack.yaml': HEAD,
+      'client/compose.yaml': client(1),
+      'client/stack.yaml': `${HEAD}dependsOn: [api]\n`,
+    });
+    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+    await fleet.startController();
+    const goOn = await crashAsCommitArrives(fleet, 'api', 'client', () =>
+      sim.source.push({ 'api/compose.yaml': compose(wanted), 'client/compose.yaml': client(2) }),
+    );
+    expect(await fleet.within(MINUTE_MS, () => readVersion('client') === '2')).toBe(false);
+    expect(readVersion('client')).toBe('1');
+    goOn();
+    expect(await fleet.within(MINUTE_MS, () => readVersion('client') === '2')).toBe(true);
+    expect(readVersion('api')).toBe(String(wanted));
+  },
+);
 
 it('deploys a change of production alone', async () => {
   const { fleet } = await deployBoth();
