@@ -108,10 +108,11 @@ export async function findMissedFiles(
   const settings = readServiceSettings(project, use.service);
   const option = DIRECTORY_OPTION.exec(getCommandLine(settings))?.[1];
   if ((!isUnknown && next && isSameLocation(next, place)) || (option && cleanPath(option) === nextPath)) return null;
-  // A tool may have the server's image and share its files.
+  // A tool may have the server's image, and share its files or only its settings.
   const isServer = ({ service }: Use): boolean =>
     findDeclaredServer(readServiceSettings(project, service))?.product === 'PostgreSQL';
-  if (!isServer(use) && others.some((other) => findPath([other], place) && isServer(other))) return null;
+  const isShared = others.some((other) => findPath([other], place) && isServer(other));
+  if (!isServer(use) && (isShared || (isUnknown && !server.mount))) return null;
 
   const readMajor = async (location: Location): Promise<number | null | undefined> => {
     const path = findPath(own, location);

@@ -281,6 +281,16 @@ describe('a commit', () => {
     else expect((await shop.run('apply --yes')).code).toBe(0);
   });
 
+  it('adds a mount to a tool that has the masked PGDATA of its server, and no container', async () => {
+    const dumper = (volumes: string) => ({ ...masked, entrypoint: 'du -s /dumps', volumes });
+    const shop = await deployShop({ db: masked, app: dumper('./media:/dumps') });
+    shop.describeImage(USUAL, [], '17');
+    shop.write(`data/${MASKED}/PG_VERSION`);
+    for (const name of ['shop-db-1', 'shop-app-1']) shop.sim.world.remove(name);
+    shop.sim.source.push(declare({ db: masked, app: dumper('./media:/dumps ./other:/other') }));
+    expect((await shop.run('apply --yes')).code).toBe(0);
+  });
+
   const tool = (path: string) => ({ ...runs('postgres', `./data:${path}`), entrypoint: `du -s ${path}` });
   const wrapped = (path: string) => ({ ...runs('postgres', `./data:${path}`), entrypoint: `/start ${path}` });
 
