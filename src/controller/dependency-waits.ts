@@ -81,6 +81,11 @@ export class DependencyWaits {
     if (!awaited) return void this.#waiting.delete(stack);
     this.#waiting.set(stack, awaited);
     this.#dependents.set(awaited.provider, (this.#dependents.get(awaited.provider) ?? new Set<string>()).add(stack));
+    // A provider that is Ready and idle has only to see the new commit, and the resync may be busy with a slow prune.
+    const { provider, dependency } = awaited;
+    const { queue } = this.#scope;
+    if (dependency === 'declared' && !queue.isBusy(provider) && this.#readReady(provider)?.status === 'True')
+      queue.hint(provider, 'new revision');
   }
 
   /**

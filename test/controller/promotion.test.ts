@@ -49,14 +49,19 @@ it('lets production return to a version that it has run', async () => {
   expect(await fleet.within(MINUTE_MS, runs(1))).toBe(true);
 });
 
-/** Pushes a commit and removes a container of `dependent` while the evaluation of `provider` is held up. */
-async function crashAsCommitArrives(fleet: SlowWorkFleet, provider: string, dependent: string, push: () => void) {
+/** Pushes a commit and removes a container of `dependent` while the evaluations that `isSlow` selects are held up. */
+async function crashAsCommitArrives(
+  fleet: SlowWorkFleet,
+  dependent: string,
+  isSlow: (names: readonly string[]) => boolean,
+  push: () => void,
+) {
   const gate = Promise.withResolvers<void>();
-  const before = fleet.sim.deps.store.conditions(provider).find(({ type }) => type === 'Ready')?.revision;
+  const before = fleet.sim.deps.store.conditions(dependent).find(({ type }) => type === 'Ready')?.revision;
   const { evaluate } = EffectiveRevisions.prototype;
   let isEvaluating = false;
   const spy = vi.spyOn(EffectiveRevisions.prototype, 'evaluate').mockImplementation(async function (names, ...rest) {
-    if (names.includes(provider) && rest[0].revision.commit !== before) {
+    if (isSlow(names) && rest[0].revision.commit !== before) {
       isEvaluating = true;
       await gate.promise;
     }
@@ -74,42 +79,49 @@ async function crashAsCommitArrives(fleet: SlowWorkFleet, provider: string, depe
 
 it('keeps a new version from production if a crash reconciles it before staging is evaluated', async () => {
   const { fleet, release, runs } = await deployBoth();
-  const goOn = await crashAsCommitArrives(fleet, 'staging', 'production', () => release(3));
+  const hasStaging = (names: readonly string[]) => names.includes('staging');
+  const goOn = await crashAsCommitArrives(fleet, 'production', hasStaging, () => release(3));
   expect(await fleet.within(MINUTE_MS, runs(3))).toBe(false);
   goOn();
   expect(await fleet.within(2 * MINUTE_MS, runs(3))).toBe(true);
 });
 
-it.each([
-  ['changes', 2],
-  ['leaves as it is', 1],
-])(
-  'heals a stack and keeps its update back until its dependency is evaluated, which the commit %s',
-  async (_, wanted) => {
-    const fleet = await SlowWorkFleet.deploy();
-    const { sim, commands, call } = fleet;
-    const client = (version: number) =>
-      `services: { web: { image: "windlass-test/web:1", labels: { version: "${version}" } } }`;
-    const readVersion = (stack: string) =>
-      sim.world.containersOf(stack).find(({ spec }) => spec.labels.version)?.spec.labels.version;
+async function deployClientOfApi() {
+  const fleet = await SlowWorkFleet.deploy();
+  const { sim, commands, call } = fleet;
+  const release = (api: number, client: number) =>
     sim.source.push({
-      'api/compose.yaml': compose(1),
+      'api/compose.yaml': compose(api),
       'api/stack.yaml': HEAD,
-      'client/compose.yaml': client(1),
+      'client/compose.yaml': `services: { web: { image: "windlass-test/web:1", labels: { version: "${client}" } } }`,
       'client/stack.yaml': `${HEAD}dependsOn: [api]\n`,
     });
-    await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
-    await fleet.startController();
-    const goOn = await crashAsCommitArrives(fleet, 'api', 'client', () =>
-      sim.source.push({ 'api/compose.yaml': compose(wanted), 'client/compose.yaml': client(2) }),
-    );
-    expect(await fleet.within(MINUTE_MS, () => readVersion('client') === '2')).toBe(false);
-    expect(readVersion('client')).toBe('1');
-    goOn();
-    expect(await fleet.within(MINUTE_MS, () => readVersion('client') === '2')).toBe(true);
-    expect(readVersion('api')).toBe(String(wanted));
-  },
-);
+  const readVersion = (stack: string) =>
+    Number(sim.world.containersOf(stack).find(({ spec }) => spec.labels.version)?.spec.labels.version);
+  release(1, 1);
+  await sim.run(commands.deployments.apply({ stacks: [], prune: false }, call));
+  await fleet.startController();
+  return { fleet, release, readVersion };
+}
+
+it('heals a stack that crashes as a commit arrives, and updates it only after its dependency', async () => {
+  const { fleet, release, readVersion } = await deployClientOfApi();
+  const hasApi = (names: readonly string[]) => names.includes('api');
+  const goOn = await crashAsCommitArrives(fleet, 'client', hasApi, () => release(2, 2));
+  expect(await fleet.within(MINUTE_MS, () => readVersion('client') === 2)).toBe(false);
+  expect(readVersion('client')).toBe(1);
+  goOn();
+  expect(await fleet.within(MINUTE_MS, () => readVersion('client') === 2)).toBe(true);
+  expect(readVersion('api')).toBe(2);
+});
+
+it.each([1, 2])('fixes a crashed stack during a slow resync, once its dependency has version %i', async (api) => {
+  const { fleet, release, readVersion } = await deployClientOfApi();
+  const isResync = (names: readonly string[]) => names.length > 1;
+  await crashAsCommitArrives(fleet, 'client', isResync, () => release(api, 2));
+  expect(await fleet.within(MINUTE_MS, () => readVersion('client') === 2)).toBe(true);
+  expect(readVersion('api')).toBe(api);
+});
 
 it('deploys a change of production alone', async () => {
   const { fleet } = await deployBoth();
