@@ -30,6 +30,9 @@ const slow = { maxWorkers: 3, sequence: { groupOrder: 1 } };
 // release suite's heavier files are enough for that.
 const integration = { maxWorkers: IS_FULL_SWEEP ? 4 : 5, sequence: { groupOrder: 2 } };
 
+// The histories of the release suite share two cores. They get the factor that .ci/run gives to its history.
+const slowdown = IS_FULL_SWEEP ? { env: { WINDLASS_SLOWDOWN: process.env['WINDLASS_SLOWDOWN'] || '3' } } : {};
+
 const projects = {
   unit: { ...shared, ...main },
   isolated: { ...isolated, ...main },
@@ -47,7 +50,7 @@ const projects = {
   // An emulated guest needs a core to itself, so these files run last, one at a time.
   'release-guests': { ...onEngine, maxWorkers: 1, sequence: { groupOrder: 4 }, testTimeout: 600_000, hookTimeout: 600_000 },
   // A history waits for about half of its time.
-  histories: { ...onEngine, maxWorkers: 1, maxConcurrency: Number(process.env['WINDLASS_HISTORIES_AT_ONCE']) || 4, sequence: { groupOrder: 3 } },
+  histories: { ...onEngine, ...slowdown, maxWorkers: 1, maxConcurrency: Number(process.env['WINDLASS_HISTORIES_AT_ONCE']) || 4, sequence: { groupOrder: 3 } },
 };
 
 // A file in test/release always runs whole.

@@ -12,9 +12,10 @@ const describeSettings = (seed: number): string =>
   isProtectedSeed(seed) ? 'the settings of protect' : 'plain settings';
 
 /**
- * The default seeds are those of CI: they have a move, a takeover, hooks, a rollback, lost state and deleted volumes.
+ * The default seeds have a move, a takeover, hooks, a rollback, lost state and deleted volumes.
  * The shop's seed restores across a hook's migration and across a change of its key.
  * Only seed 9109 has the settings of `protect`, because the gate makes each update several times as slow.
+ * CI runs the seed on two nodes, which is its only move to another node on real engines, and the release suite the others.
  */
 const VARIANTS = [
   { subject: 'two nodes', variant: createProjectVariant(2), variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '9114' },
@@ -27,11 +28,17 @@ const keepsFailure = Boolean(process.env.WINDLASS_KEEP);
 const hasSelection = process.env.WINDLASS_STORE_SEEDS || VARIANTS.some(({ variable }) => process.env[variable]);
 const outcomes: Outcome[] = [];
 
+const selectOptions = (variable: string, timeout: number) => ({
+  timeout,
+  tags: hasSelection || variable === 'WINDLASS_TWO_NODE_SEEDS' ? [] : ['release-only'],
+});
+
 for (const { subject, variant, variable, byDefault } of VARIANTS) {
   const text = hasSelection ? process.env[variable] : byDefault;
   for (const seed of text ? parseSeeds(variable, text) : [])
     it.concurrent(
       `seed ${seed} on ${subject}, with ${describeSettings(seed)}, keeps the guarantees`,
+      selectOptions(variable, shrinks ? 0 : 1_800_000 * SLOWDOWN),
       async () => {
         const startMs = performance.now();
         const outcome = await runHistory(variant, { seed, shrinks, keepsFailure });
@@ -44,7 +51,6 @@ for (const { subject, variant, variable, byDefault } of VARIANTS) {
         console.log([title, formatSteps(outcome), ...details].join('\n'));
         if (failure) throw new Error(`${failure.message}\n${replay}`);
       },
-      shrinks ? 0 : 1_800_000 * SLOWDOWN,
     );
 }
 
@@ -52,8 +58,8 @@ const storeSeeds = hasSelection ? process.env.WINDLASS_STORE_SEEDS : '14';
 for (const seed of storeSeeds ? parseSeeds('WINDLASS_STORE_SEEDS', storeSeeds) : [])
   it.concurrent(
     `seed ${seed} on the stores leaves good archives that restore`,
+    selectOptions('WINDLASS_STORE_SEEDS', 1_800_000 * SLOWDOWN),
     async () => expect(await runStoreHistory(seed, 'short')).toEqual([]),
-    1_800_000 * SLOWDOWN,
   );
 
 afterAll(() => {
