@@ -77,7 +77,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'e2e/host-access.slow': 33,
   'cli/commands/setup.sweep.slow': 32,
   'e2e/shared-network.slow': 32,
-  'operations/rehearse/rehearse.shared.slow': 32,
+  'operations/rehearse/rehearse.sweep.shared.slow': 32,
   'cli/commands/publish-request.sweep.slow': 31,
   'e2e/inputs.sweep.slow': 31,
   'operations/restore/recover.shared.slow': 31,
@@ -93,7 +93,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'cli/commands/check-trust.slow': 26,
   'cli/commands/check.slow': 25,
   'operations/pull-requests/sections.sweep.slow': 25,
-  'operations/rehearse/lost-data.shared.slow': 25,
+  'operations/rehearse/lost-data.sweep.shared.slow': 25,
   'operations/restore/replace-rollback.sweep.shared.slow': 25,
 };
 

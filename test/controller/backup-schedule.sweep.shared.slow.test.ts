@@ -20,6 +20,7 @@ import { readEarliestNowMs } from '../../src/state/watched-clock.ts';
 import { windlass } from '../cli/fake-terminal.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
+import { everyNth, sweep } from '../sweep.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -71,10 +72,15 @@ async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/st
 }
 
 describe('a schedule', () => {
-  it.each([
-    ['Compose file', { 'stacks/shop/compose.yaml': `${compose}bad: [` }],
-    ['stack.yaml', { 'stacks/shop/stack.yaml': 'backup: [' }],
-  ])('that was added after the deploy goes on while the %s is invalid', async (_, files) => {
+  it.each(
+    sweep(
+      [
+        ['Compose file', { 'stacks/shop/compose.yaml': `${compose}bad: [` }],
+        ['stack.yaml', { 'stacks/shop/stack.yaml': 'backup: [' }],
+      ],
+      everyNth(2),
+    ),
+  )('that was added after the deploy goes on while the %s is invalid', async (_, files) => {
     const { sim, controller, archiveHours } = await setUp({});
     for (const change of [{ 'stacks/shop/stack.yaml': stack(HOURLY) }, files]) {
       sim.source.push(change);
@@ -323,20 +329,23 @@ describe('a wrong clock', () => {
   const DAY = 24 * HOUR;
   const NIGHTLY = { 'stacks/shop/stack.yaml': stack('{ schedule: "0 0 * * *" }') };
 
-  it.each([400, -400])('that is off by %i days stops no backup, and the last one made is the latest', async (days) => {
-    const { sim, backups, log } = await setUp(NIGHTLY);
-    const startMs = sim.clock.nowMs();
-    const made: string[] = [];
-    for (const day of [1, days, 3, 4]) {
-      sim.clock.jump(startMs + day * DAY);
-      await sim.clock.advance(2 * MINUTE);
-      made.unshift(sim.deps.state.stack.lastBackups.get('shop')!.archive);
-      expect(backups()).toHaveLength(made.length);
-      expect(await new ArchiveCatalog(sim.deps).find('shop')).toBe(made[0]);
-    }
-    expect((await new ArchiveCatalog(sim.deps).list()).map(({ listed }) => listed.id)).toEqual(made);
-    expect(log.filter((line) => line.includes('the clock was set back'))).toHaveLength(1);
-  });
+  it.each(sweep([400, -400], everyNth(2)))(
+    'that is off by %i days stops no backup, and the last one made is the latest',
+    async (days) => {
+      const { sim, backups, log } = await setUp(NIGHTLY);
+      const startMs = sim.clock.nowMs();
+      const made: string[] = [];
+      for (const day of [1, days, 3, 4]) {
+        sim.clock.jump(startMs + day * DAY);
+        await sim.clock.advance(2 * MINUTE);
+        made.unshift(sim.deps.state.stack.lastBackups.get('shop')!.archive);
+        expect(backups()).toHaveLength(made.length);
+        expect(await new ArchiveCatalog(sim.deps).find('shop')).toBe(made[0]);
+      }
+      expect((await new ArchiveCatalog(sim.deps).list()).map(({ listed }) => listed.id)).toEqual(made);
+      expect(log.filter((line) => line.includes('the clock was set back'))).toHaveLength(1);
+    },
+  );
 
   it('is reported, and ends no grace period, while no controller runs', async () => {
     const { sim, controller } = await setUp(NIGHTLY);

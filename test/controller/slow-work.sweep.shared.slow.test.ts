@@ -4,7 +4,7 @@ import { readArchive } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { faultOf } from '../sim/restore-world.ts';
-import { sweep } from '../sweep.ts';
+import { everyNth, sweep } from '../sweep.ts';
 import { compose, type SlowStep, SlowWorkFleet, stack } from './slow-work-fleet.ts';
 
 const ALWAYS = 'hooks: { post_backup: [{ job: tidy, always: true }] }';
@@ -32,15 +32,18 @@ const cancel = (fleet: SlowWorkFleet) =>
   fleet.sim.run(fleet.commands.stacks.cancel({ stack }, { ...fleet.call, user: 'anna' }));
 
 describe('a backup that a rollback cancels', () => {
-  it.each([true, false])('runs its `always` actions and is repeated (controller: %s)', async (hasController) => {
-    const { fleet, getRun, finish } = await startBackup('read', ALWAYS, { hasController });
-    const other = fleet.openApp('rollback');
-    await fleet.sim.run(other.deployments.rollback({ stack }, fleet.call));
-    await fleet.until(() => fleet.runs(1));
-    expect(getRun()).toMatchObject({ outcome: 'cancelled', hooks: [{ phase: 'post_backup', outcome: 'succeeded' }] });
-    expect((await finish()).revision.commit).toBe(fleet.sim.deps.store.applied(stack).revision);
-    expect(fleet.getContainer('db').state).toBe('running');
-  });
+  it.each(sweep([true, false], everyNth(2)))(
+    'runs its `always` actions and is repeated (controller: %s)',
+    async (hasController) => {
+      const { fleet, getRun, finish } = await startBackup('read', ALWAYS, { hasController });
+      const other = fleet.openApp('rollback');
+      await fleet.sim.run(other.deployments.rollback({ stack }, fleet.call));
+      await fleet.until(() => fleet.runs(1));
+      expect(getRun()).toMatchObject({ outcome: 'cancelled', hooks: [{ phase: 'post_backup', outcome: 'succeeded' }] });
+      expect((await finish()).revision.commit).toBe(fleet.sim.deps.store.applied(stack).revision);
+      expect(fleet.getContainer('db').state).toBe('running');
+    },
+  );
 
   it.each(sweep(['manifest', 'putBlob', 'putManifest', 'release'] as const, ['putBlob']))(
     'does not hold up the rollback if the store never answers `%s`',

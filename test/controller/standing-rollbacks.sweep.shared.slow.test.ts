@@ -8,7 +8,7 @@ import { openAgeIdentity } from '../../src/adapters/vault/identity.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { createRestoredHold } from '../../src/operations/reconcile/request-holds.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { sweep } from '../sweep.ts';
+import { everyNth, sweep } from '../sweep.ts';
 import { declare, NodeFleet, READY } from './node-fleet.ts';
 import { ROLLED_BACK } from './release-fleet.ts';
 
@@ -104,26 +104,34 @@ class Shop extends NodeFleet {
 describe.each(sweep(Object.keys(SOURCES) as (keyof typeof SOURCES)[], ['fleet secret', 'overlay']))(
   'a new value outside git: %s',
   (source) => {
-    it.each(['manual', 'automatic'])('goes to the target of the %s rollback, and then to the fix', async (kind) => {
-      const shop = new Shop(source);
-      await shop.release([1], AUTOMATIC);
-      shop.declare(2, AUTOMATIC, kind === 'automatic' ? CRASH : {});
-      await shop.apply();
-      if (kind === 'manual') await shop.rollBack();
-      await shop.setValue('second-value');
-      expect(await shop.apply()).toMatchObject({ code: 0 });
-      expect(shop.readApp()).toBe('1 second-value');
-      expect(shop.readState('shop')).toBe(ROLLED_BACK);
-      shop.declare(3, AUTOMATIC);
-      await shop.apply();
-      expect(shop.readApp()).toBe('3 second-value');
-      expect(shop.readState('shop')).toBe(READY);
-    });
+    it.each(sweep(['manual', 'automatic'], everyNth(3)))(
+      'goes to the target of the %s rollback, and then to the fix',
+      async (kind) => {
+        const shop = new Shop(source);
+        await shop.release([1], AUTOMATIC);
+        shop.declare(2, AUTOMATIC, kind === 'automatic' ? CRASH : {});
+        await shop.apply();
+        if (kind === 'manual') await shop.rollBack();
+        await shop.setValue('second-value');
+        expect(await shop.apply()).toMatchObject({ code: 0 });
+        expect(shop.readApp()).toBe('1 second-value');
+        expect(shop.readState('shop')).toBe(ROLLED_BACK);
+        shop.declare(3, AUTOMATIC);
+        await shop.apply();
+        expect(shop.readApp()).toBe('3 second-value');
+        expect(shop.readState('shop')).toBe(READY);
+      },
+    );
 
-    it.each([
-      ['starts no rollback if it fails', false],
-      ['ends the rollback that an earlier release recorded for such a value', true],
-    ])('%s', async (_, isRolledBack) => {
+    it.each(
+      sweep(
+        [
+          ['starts no rollback if it fails', false],
+          ['ends the rollback that an earlier release recorded for such a value', true],
+        ],
+        everyNth(3),
+      ),
+    )('%s', async (_, isRolledBack) => {
       const shop = new Shop(source);
       const { store, state } = shop.sim.deps;
       await shop.setValue('true');
@@ -143,10 +151,15 @@ describe.each(sweep(Object.keys(SOURCES) as (keyof typeof SOURCES)[], ['fleet se
 );
 
 describe.each(['a freeze', 'a restore'])('a new secret that waits for the end of %s', (cause) => {
-  it.each([
-    ['kill', 'first-value'],
-    ['remove', 'second-value'],
-  ] as const)('does not keep a server down after a %s', async (action, value) => {
+  it.each(
+    sweep(
+      [
+        ['kill', 'first-value'],
+        ['remove', 'second-value'],
+      ] as const,
+      everyNth(3),
+    ),
+  )('does not keep a server down after a %s', async (action, value) => {
     const shop = new Shop();
     const { world, deps } = shop.sim;
     const others = {
@@ -301,11 +314,16 @@ describe('plan and apply', () => {
 });
 
 describe('the status', () => {
-  it.each([
-    ['rollback shop --hold --yes', ROLLED_BACK],
-    ['suspend shop', 'Unknown Suspended'],
-    ['stack stop shop', 'False Stopped'],
-  ])('says that a fix waits after `%s`', async (line, state) => {
+  it.each(
+    sweep(
+      [
+        ['rollback shop --hold --yes', ROLLED_BACK],
+        ['suspend shop', 'Unknown Suspended'],
+        ['stack stop shop', 'False Stopped'],
+      ],
+      everyNth(3),
+    ),
+  )('says that a fix waits after `%s`', async (line, state) => {
     const shop = new Shop();
     await shop.release([1, 2]);
     await shop.start();

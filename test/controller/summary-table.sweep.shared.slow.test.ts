@@ -273,52 +273,57 @@ it('ends the banner of a rollback once a fix is deployed', async () => {
   expect(await listRollbacks()).toEqual([]);
 });
 
-it.each(['healthy', 'failed'] as const)('does not call a waiting rollback of a %s stack done', async (past) => {
-  const incident = await Incident.create();
-  await enter(incident, past);
-  await HOLDS.suspended!(incident);
-  await windlass(incident.sim, ['rollback', 'shop', '--yes']);
-  await incident.settle();
-  const { failed, nextStep } = await incident.readSummary();
-  expect(failed?.state).toBe(past === 'failed' ? 'undeployed' : 'rollback-due');
-  expect(nextStep?.help).toBe('run `windlass resume shop`; the rollback then runs');
-  expect(await incident.run('get', 'shop')).toMatch(
-    past === 'failed' ? /^failed /m : /^rejected .*, to be rolled back/m,
-  );
-  const listReasons = () => incident.sim.deps.store.events({ limit: 200 }).map(({ reason }) => reason);
-  expect(listReasons()).not.toContain('RolledBack');
-  await incident.run('resume', 'shop');
-  for (let step = 0; step < 80; step++) {
-    expect((await incident.readSummary()).nextStep?.help ?? '').not.toContain('windlass rollback');
-    await incident.wait(250);
-  }
-  await incident.until({ shop: 'False RolledBack' });
-  expect((await incident.readSummary()).failed?.state).toBe('rolled-back');
-  expect(listReasons()).toContain('RolledBack');
-});
-
-it.each([
-  { past: 'rolled back', defect: undefined, isDeployed: true },
-  { past: 'rolled back', defect: 'invalid', isDeployed: false },
-  { past: 'rolled back with a hold', defect: undefined, isDeployed: false },
-] as const)(
-  'says whether a resume deploys the waiting change: $past, $defect',
-  async ({ past, defect, isDeployed }) => {
+it.each(sweep(['healthy', 'failed'] as const, everyNth(2)))(
+  'does not call a waiting rollback of a %s stack done',
+  async (past) => {
     const incident = await Incident.create();
-    const { sim } = incident;
     await enter(incident, past);
     await HOLDS.suspended!(incident);
-    const commit = incident.pushRelease({ defect });
+    await windlass(incident.sim, ['rollback', 'shop', '--yes']);
     await incident.settle();
-    const { resume, summary } = await sim.run(getStack(sim.ctx, { stack: 'shop' }));
-    expect(resume?.deploys?.id).toBe(isDeployed ? commit : undefined);
-    expect(summary.nextStep?.help.includes('is then next')).toBe(isDeployed);
-    const { err } = await windlass(sim, ['resume', 'shop']);
-    expect(err).toContain(isDeployed ? `${commit.slice(0, 7)} is next` : 'stays rolled back');
-    await incident.settle();
-    expect(incident.readLiveCommit() === commit).toBe(isDeployed);
+    const { failed, nextStep } = await incident.readSummary();
+    expect(failed?.state).toBe(past === 'failed' ? 'undeployed' : 'rollback-due');
+    expect(nextStep?.help).toBe('run `windlass resume shop`; the rollback then runs');
+    expect(await incident.run('get', 'shop')).toMatch(
+      past === 'failed' ? /^failed /m : /^rejected .*, to be rolled back/m,
+    );
+    const listReasons = () => incident.sim.deps.store.events({ limit: 200 }).map(({ reason }) => reason);
+    expect(listReasons()).not.toContain('RolledBack');
+    await incident.run('resume', 'shop');
+    for (let step = 0; step < 80; step++) {
+      expect((await incident.readSummary()).nextStep?.help ?? '').not.toContain('windlass rollback');
+      await incident.wait(250);
+    }
+    await incident.until({ shop: 'False RolledBack' });
+    expect((await incident.readSummary()).failed?.state).toBe('rolled-back');
+    expect(listReasons()).toContain('RolledBack');
   },
 );
+
+it.each(
+  sweep(
+    [
+      { past: 'rolled back', defect: undefined, isDeployed: true },
+      { past: 'rolled back', defect: 'invalid', isDeployed: false },
+      { past: 'rolled back with a hold', defect: undefined, isDeployed: false },
+    ] as const,
+    everyNth(3),
+  ),
+)('says whether a resume deploys the waiting change: $past, $defect', async ({ past, defect, isDeployed }) => {
+  const incident = await Incident.create();
+  const { sim } = incident;
+  await enter(incident, past);
+  await HOLDS.suspended!(incident);
+  const commit = incident.pushRelease({ defect });
+  await incident.settle();
+  const { resume, summary } = await sim.run(getStack(sim.ctx, { stack: 'shop' }));
+  expect(resume?.deploys?.id).toBe(isDeployed ? commit : undefined);
+  expect(summary.nextStep?.help.includes('is then next')).toBe(isDeployed);
+  const { err } = await windlass(sim, ['resume', 'shop']);
+  expect(err).toContain(isDeployed ? `${commit.slice(0, 7)} is next` : 'stays rolled back');
+  await incident.settle();
+  expect(incident.readLiveCommit() === commit).toBe(isDeployed);
+});
 
 it('blames no commit and offers no restore for a killed container of a suspended stack without an archive', async () => {
   const incident = await Incident.create();
@@ -344,55 +349,58 @@ it('shows a commit outside its deploy window as waiting', async () => {
   });
 });
 
-it.each(['a fix', 'a revert'])('shows the hold of the gate in the summary and the plan, until %s', async (cure) => {
-  const settings = 'safeUpdates: when-possible';
-  const fleet = await SlowWorkFleet.deploy(settings);
-  const { sim, commands, call } = fleet;
-  await fleet.startController();
-  const crashing = gatedCompose(3).replace('environment: {', 'command: [sh, -c, "exit 1"], environment: {');
-  const broken = sim.source.push({ 'shop/compose.yaml': crashing });
-  await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
-  const readSummary = async () => (await sim.run(commands.stacks.get({ stack: 'shop' }, call))).summary;
-  expect(await readSummary()).toMatchObject({
-    failed: { commit: { id: broken } },
-    waiting: null,
-    holds: [{ kind: 'gate' }],
-    nextStep: { action: 'fix' },
-  });
-  const failedAtMs = (await readSummary()).problem?.sinceMs;
-  await fleet.within(60_000, () => false);
-  const unrelated = sim.source.push({ 'README.md': 'The fleet' });
-  await fleet.until(() =>
-    sim.deps.store
-      .conditions('shop')
-      .some(({ reason, revision }) => reason === 'RehearsalFailed' && revision === unrelated),
-  );
-  expect((await readSummary()).problem?.sinceMs).toBe(failedAtMs);
-  await fleet.within(60_000, () => false);
-  const status = await sim.run(commands.stacks.get({ stack: 'shop' }, call));
-  expect(status.attempt?.count).toBe(1);
-  const verdicts = sim.deps.store
-    .events({ stack: 'shop', limit: 100 })
-    .filter(({ reason }) => reason === 'RehearsalFailed');
-  expect(verdicts).toHaveLength(1);
-  expect(status.lastRun?.revision).toBe(broken);
-  expect(sim.deps.store.runs({ stack: 'shop', operations: ['deploy'], outcome: 'failed' })).toHaveLength(1);
-  expect(status.rehearsedCommitId).toBe(broken);
-  const { details } = await sim.run(previewPlan(sim.ctx, { stacks: [] }));
-  expect(details.view.reviews).toMatchObject([{ name: 'shop', risks: [{ kind: 'held' }] }]);
-  await sim.run(commands.stacks.suspend({ stack: 'shop', reason: 'not now', untilMs: 0 }, call));
-  await fleet.until(() => fleet.status.reason === 'Suspended');
-  expect((await sim.run(commands.stacks.get({ stack: 'shop' }, call))).rehearsalNote).toBeUndefined();
-  expect((await readSummary()).nextStep?.help).toContain(`commit ${broken.slice(0, 7)}, which has failed before`);
-  await sim.run(commands.stacks.resume({ stack: 'shop' }, call));
-  await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
-  const afterSeq = sim.deps.store.events({ limit: 1 })[0]?.seq ?? 0;
-  fleet.release(cure === 'a fix' ? 4 : 2);
-  await fleet.until(() => fleet.status.reason === 'Succeeded');
-  expect(await readSummary()).toMatchObject({ failed: null, holds: [], nextStep: null });
-  const isDeployed = sim.deps.store.events({ afterSeq, limit: 50 }).some(({ reason }) => reason === 'Deployed');
-  expect(isDeployed).toBe(cure === 'a fix');
-});
+it.each(sweep(['a fix', 'a revert'], everyNth(2)))(
+  'shows the hold of the gate in the summary and the plan, until %s',
+  async (cure) => {
+    const settings = 'safeUpdates: when-possible';
+    const fleet = await SlowWorkFleet.deploy(settings);
+    const { sim, commands, call } = fleet;
+    await fleet.startController();
+    const crashing = gatedCompose(3).replace('environment: {', 'command: [sh, -c, "exit 1"], environment: {');
+    const broken = sim.source.push({ 'shop/compose.yaml': crashing });
+    await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
+    const readSummary = async () => (await sim.run(commands.stacks.get({ stack: 'shop' }, call))).summary;
+    expect(await readSummary()).toMatchObject({
+      failed: { commit: { id: broken } },
+      waiting: null,
+      holds: [{ kind: 'gate' }],
+      nextStep: { action: 'fix' },
+    });
+    const failedAtMs = (await readSummary()).problem?.sinceMs;
+    await fleet.within(60_000, () => false);
+    const unrelated = sim.source.push({ 'README.md': 'The fleet' });
+    await fleet.until(() =>
+      sim.deps.store
+        .conditions('shop')
+        .some(({ reason, revision }) => reason === 'RehearsalFailed' && revision === unrelated),
+    );
+    expect((await readSummary()).problem?.sinceMs).toBe(failedAtMs);
+    await fleet.within(60_000, () => false);
+    const status = await sim.run(commands.stacks.get({ stack: 'shop' }, call));
+    expect(status.attempt?.count).toBe(1);
+    const verdicts = sim.deps.store
+      .events({ stack: 'shop', limit: 100 })
+      .filter(({ reason }) => reason === 'RehearsalFailed');
+    expect(verdicts).toHaveLength(1);
+    expect(status.lastRun?.revision).toBe(broken);
+    expect(sim.deps.store.runs({ stack: 'shop', operations: ['deploy'], outcome: 'failed' })).toHaveLength(1);
+    expect(status.rehearsedCommitId).toBe(broken);
+    const { details } = await sim.run(previewPlan(sim.ctx, { stacks: [] }));
+    expect(details.view.reviews).toMatchObject([{ name: 'shop', risks: [{ kind: 'held' }] }]);
+    await sim.run(commands.stacks.suspend({ stack: 'shop', reason: 'not now', untilMs: 0 }, call));
+    await fleet.until(() => fleet.status.reason === 'Suspended');
+    expect((await sim.run(commands.stacks.get({ stack: 'shop' }, call))).rehearsalNote).toBeUndefined();
+    expect((await readSummary()).nextStep?.help).toContain(`commit ${broken.slice(0, 7)}, which has failed before`);
+    await sim.run(commands.stacks.resume({ stack: 'shop' }, call));
+    await fleet.until(() => fleet.status.reason === 'RehearsalFailed');
+    const afterSeq = sim.deps.store.events({ limit: 1 })[0]?.seq ?? 0;
+    fleet.release(cure === 'a fix' ? 4 : 2);
+    await fleet.until(() => fleet.status.reason === 'Succeeded');
+    expect(await readSummary()).toMatchObject({ failed: null, holds: [], nextStep: null });
+    const isDeployed = sim.deps.store.events({ afterSeq, limit: 50 }).some(({ reason }) => reason === 'Deployed');
+    expect(isDeployed).toBe(cure === 'a fix');
+  },
+);
 
 it('does not say that a failed rehearsal holds no update while the next one runs', async () => {
   const fleet = await SlowWorkFleet.deploy('safeUpdates: when-possible');

@@ -17,6 +17,7 @@ import type { Payloads } from '../../../src/ports/payloads.ts';
 import { createReasonFinder } from '../../../src/state/archive-reasons.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 const image = 'windlass-test/busybox:1';
 const CALL = { ...QUIET_CALL, signal: never, stop: never, onPreview() {}, onItem() {}, async confirm() {} };
@@ -186,12 +187,17 @@ it('updates two stacks that use the databases of each other in one apply', { tag
   expect(fleet.listArchives()).toHaveLength(2);
 });
 
-it.each([
-  { settings: {}, clients: ['a', 'b'] },
-  { settings: { quiesce: { store: 'pause' } }, clients: ['a', 'b'] },
-  { settings: { quiesce: { store: 'auto' } }, clients: ['a', 'b'] },
-  { settings: { schedule: 'never' }, clients: ['a'] },
-])('leaves a server with $settings alone, and warns', async ({ settings, clients }) => {
+it.each(
+  sweep(
+    [
+      { settings: {}, clients: ['a', 'b'] },
+      { settings: { quiesce: { store: 'pause' } }, clients: ['a', 'b'] },
+      { settings: { quiesce: { store: 'auto' } }, clients: ['a', 'b'] },
+      { settings: { schedule: 'never' }, clients: ['a'] },
+    ],
+    everyNth(3),
+  ),
+)('leaves a server with $settings alone, and warns', async ({ settings, clients }) => {
   const fleet = await deployFleet(toClients(clients), toServer(settings));
   const before = structuredClone(fleet.sim.world.container('db-store-1'));
   await fleet.apply(toClients(['a'], SAFE, '2'));
@@ -201,15 +207,18 @@ it.each([
   expect(fleet.listWarnings()).toMatchObject([{ stack: 'a', message: expect.stringMatching(/\d+[sm] old/) }]);
 });
 
-it.each([LIVE, {}])('backs up a shared server with %j for the rehearsals of a new password', async (settings) => {
-  const fleet = await deployFleet(toClients(['a', 'b']), toServer(settings));
-  await fleet.apply(toClients(['a', 'b'], SAFE, 'mongodb://app:changed@store'));
-  expect(fleet.getDeploy('a').outcome).toBe('succeeded');
-  expect(fleet.getDeploy('b').outcome).toBe('succeeded');
-  const [rehearsal] = fleet.deps.store.runs({ stack: 'a', operations: ['rehearsal'] });
-  expect(rehearsal?.outcome).toBe('succeeded');
-  expect(fleet.beforeRead).toHaveBeenCalled();
-});
+it.each(sweep([LIVE, {}], everyNth(2)))(
+  'backs up a shared server with %j for the rehearsals of a new password',
+  async (settings) => {
+    const fleet = await deployFleet(toClients(['a', 'b']), toServer(settings));
+    await fleet.apply(toClients(['a', 'b'], SAFE, 'mongodb://app:changed@store'));
+    expect(fleet.getDeploy('a').outcome).toBe('succeeded');
+    expect(fleet.getDeploy('b').outcome).toBe('succeeded');
+    const [rehearsal] = fleet.deps.store.runs({ stack: 'a', operations: ['rehearsal'] });
+    expect(rehearsal?.outcome).toBe('succeeded');
+    expect(fleet.beforeRead).toHaveBeenCalled();
+  },
+);
 
 it('stops a server that only the updated stack can reach, and names both archives if the update fails', async () => {
   const fleet = await deployFleet(
@@ -246,15 +255,20 @@ it('holds an update while the backup fails, but neither a fix nor a `backup` act
   expect(fleet.deps.state.stack.lastBackups.get('held')?.archive).not.toBe(outdated);
 });
 
-it.each([
-  { holder: 'a', state: 'idle', isDown: false, release: '2', isSkipped: true },
-  { holder: 'a', state: 'busy', isDown: true, release: '2', isSkipped: true },
-  { holder: 'a pool', state: 'idle', isDown: false, release: '2', isSkipped: true },
-  // A new password makes the rehearsal take a backup of its own.
-  { holder: 'a', state: 'idle', isDown: false, release: 'mongodb://app:changed@store', isSkipped: true },
-  { holder: 'a', state: 'busy', isDown: false, release: '2', isSkipped: false },
-  { holder: 'b', state: 'idle', isDown: true, release: '2', isSkipped: false },
-])('waits only briefly for a lock that the update ends: %j', async ({ holder, state, isDown, release, isSkipped }) => {
+it.each(
+  sweep(
+    [
+      { holder: 'a', state: 'idle', isDown: false, release: '2', isSkipped: true },
+      { holder: 'a', state: 'busy', isDown: true, release: '2', isSkipped: true },
+      { holder: 'a pool', state: 'idle', isDown: false, release: '2', isSkipped: true },
+      // A new password makes the rehearsal take a backup of its own.
+      { holder: 'a', state: 'idle', isDown: false, release: 'mongodb://app:changed@store', isSkipped: true },
+      { holder: 'a', state: 'busy', isDown: false, release: '2', isSkipped: false },
+      { holder: 'b', state: 'idle', isDown: true, release: '2', isSkipped: false },
+    ],
+    everyNth(3),
+  ),
+)('waits only briefly for a lock that the update ends: %j', async ({ holder, state, isDown, release, isSkipped }) => {
   const fleet = await deployFleet(toClients(['a', 'b']));
   const { engine, clock } = fleet.deps;
   await fleet.apply({ 'db/stack.yaml': declare('Stack', { backup: LIVE, databases: { store: 'postgres' } }) });
@@ -295,11 +309,16 @@ it('gives the database up before a `backup` action times out', async () => {
   expect(fleet.listWarnings()).toHaveLength(1);
 });
 
-it.each([
-  ['an operator', SAFE],
-  ['a rollback', SAFE],
-  ['a rollback', ACTION],
-])('lets %s of the client cancel the backup of its database: %j', async (name, settings) => {
+it.each(
+  sweep(
+    [
+      ['an operator', SAFE],
+      ['a rollback', SAFE],
+      ['a rollback', ACTION],
+    ],
+    everyNth(3),
+  ),
+)('lets %s of the client cancel the backup of its database: %j', async (name, settings) => {
   const { sim, deps, ...fleet } = await deployFleet(toClients(['a']));
   const reading = Promise.withResolvers<void>();
   fleet.beforeRead.mockImplementation((signal) => {

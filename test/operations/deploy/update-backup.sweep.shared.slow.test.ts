@@ -17,7 +17,7 @@ import type { PayloadSource, Payloads } from '../../../src/ports/payloads.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
-import { named, sweep } from '../../sweep.ts';
+import { everyNth, named, sweep } from '../../sweep.ts';
 
 const image = 'windlass-test/web:1';
 const CALL = { ...QUIET_CALL, signal: never, stop: never, onPreview() {}, onItem() {}, async confirm() {} };
@@ -124,21 +124,24 @@ describe('data that the backup lacks', () => {
       expect(await sim.run(readSummary(ctx, 'shop'))).toMatchObject({ waiting: null, holds: [], problem: null });
     });
 
-    it.each(['includes', 'excludes'])('holds the update until a commit %s the folder', async (cure) => {
-      const host = createHost();
-      await host.apply(render(release(host.orders, '1'), settings));
-      const { id } = host.findContainer('app');
-      expect(await host.apply(render(release(host.orders, '2'), settings))).toBe('BACKUP_INCOMPLETE');
-      expect(host.findContainer('app').id).toBe(id);
-      expect(readStartHold(host.sim.deps, 'shop')?.cure).toContain('`windlass protect shop`');
+    it.each(sweep(['includes', 'excludes'], everyNth(3)))(
+      'holds the update until a commit %s the folder',
+      async (cure) => {
+        const host = createHost();
+        await host.apply(render(release(host.orders, '1'), settings));
+        const { id } = host.findContainer('app');
+        expect(await host.apply(render(release(host.orders, '2'), settings))).toBe('BACKUP_INCOMPLETE');
+        expect(host.findContainer('app').id).toBe(id);
+        expect(readStartHold(host.sim.deps, 'shop')?.cure).toContain('`windlass protect shop`');
 
-      const backup = cure === 'includes' ? { hostPaths: [host.orders] } : { volumes: { exclude: [host.orders] } };
-      const read: PayloadSource[] = [];
-      host.onRead = (source) => read.push(source);
-      expect(await host.apply(render(release(host.orders, '2'), { ...settings, backup }))).toBeNull();
-      expect(host.findContainer('app').id).not.toBe(id);
-      expect(read.some((source) => 'path' in source && source.path === host.orders)).toBe(cure === 'includes');
-    });
+        const backup = cure === 'includes' ? { hostPaths: [host.orders] } : { volumes: { exclude: [host.orders] } };
+        const read: PayloadSource[] = [];
+        host.onRead = (source) => read.push(source);
+        expect(await host.apply(render(release(host.orders, '2'), { ...settings, backup }))).toBeNull();
+        expect(host.findContainer('app').id).not.toBe(id);
+        expect(read.some((source) => 'path' in source && source.path === host.orders)).toBe(cure === 'includes');
+      },
+    );
 
     it('does not hold the update of a service that cannot write there', async () => {
       const host = createHost();
@@ -239,10 +242,15 @@ describe('data that the backup lacks', () => {
     expect(host.findContainer('app').id === id).toBe(code !== null);
   });
 
-  it.each([
-    ['its own stack', 'shop'],
-    ['another stack', 'db'],
-  ])('holds the client of a database in %s', async (_, stack) => {
+  it.each(
+    sweep(
+      [
+        ['its own stack', 'shop'],
+        ['another stack', 'db'],
+      ],
+      everyNth(2),
+    ),
+  )('holds the client of a database in %s', async (_, stack) => {
     const host = createHost();
     const store = { image: 'mongo:7', volumes: [`${host.orders}:/data/db`] };
     const toShop = (app: string, web: string): Files => ({
@@ -292,7 +300,7 @@ describe('files from git under a writable mount', () => {
     return { host, site, archived };
   }
 
-  it.each(WAYS)('change only after the backup of %s', async (_, settings) => {
+  it.each(sweep(WAYS, everyNth(2)))('change only after the backup of %s', async (_, settings) => {
     const { host, site, archived } = await deploySite(settings);
     expect(await host.apply(NEW)).toBeNull();
     expect(new Set(archived)).toEqual(new Set(['gone=old kind=old page=old']));
@@ -386,7 +394,7 @@ describe.each(WAYS)('a backup of %s that the deployed version fails', (_, way) =
     return { host, toFiles };
   }
 
-  it.each(['PAYLOAD_MISSING', 'DATA_DELETED'] as const)(
+  it.each(sweep(['PAYLOAD_MISSING', 'DATA_DELETED'] as const, everyNth(3)))(
     'lets the commit through that corrects the mount after %s',
     async (code) => {
       const { host, toFiles } = await deployUnreadable(code);
@@ -395,7 +403,7 @@ describe.each(WAYS)('a backup of %s that the deployed version fails', (_, way) =
     },
   );
 
-  it.each(['PAYLOAD_MISSING', 'PAYLOAD_FAILED'] as const)(
+  it.each(sweep(['PAYLOAD_MISSING', 'PAYLOAD_FAILED'] as const, everyNth(3)))(
     'lets the fix of a stack that is down through after %s',
     async (code) => {
       const { host, toFiles } = await deployUnreadable(code);
@@ -404,12 +412,17 @@ describe.each(WAYS)('a backup of %s that the deployed version fails', (_, way) =
     },
   );
 
-  it.each([
-    ['image', { image: 'windlass-test/web:2' }, {}],
-    ['command', { command: ['migrate'] }, {}],
-    ['variable', { environment: { version: '2' } }, {}],
-    ['job', {}, { 'shop/migrate.job.yaml': declare('Job', { service: 'app', script: 'true', manual: true }) }],
-  ])('holds a new %s that comes with the correction', async (_, service, files) => {
+  it.each(
+    sweep(
+      [
+        ['image', { image: 'windlass-test/web:2' }, {}],
+        ['command', { command: ['migrate'] }, {}],
+        ['variable', { environment: { version: '2' } }, {}],
+        ['job', {}, { 'shop/migrate.job.yaml': declare('Job', { service: 'app', script: 'true', manual: true }) }],
+      ],
+      everyNth(3),
+    ),
+  )('holds a new %s that comes with the correction', async (_, service, files) => {
     const { host, toFiles } = await deployUnreadable('PAYLOAD_MISSING');
     expect(await host.apply({ ...toFiles('', service), ...files })).toBe('BACKUP_INCOMPLETE');
   });
@@ -431,10 +444,15 @@ describe.each(WAYS)('a backup of %s that the deployed version fails', (_, way) =
     });
   });
 
-  it.each([
-    ['that corrects nothing', 'PAYLOAD_MISSING', '/rows'],
-    ['if the store is at fault', 'ARCHIVE_NO_SPACE', ''],
-  ] as const)('still stops an update %s', async (_, code, target) => {
+  it.each(
+    sweep(
+      [
+        ['that corrects nothing', 'PAYLOAD_MISSING', '/rows'],
+        ['if the store is at fault', 'ARCHIVE_NO_SPACE', ''],
+      ] as const,
+      everyNth(3),
+    ),
+  )('still stops an update %s', async (_, code, target) => {
     const { host, toFiles } = await deployUnreadable(code);
     const { id } = host.findContainer('app');
     expect(await host.apply(toFiles(target, { environment: { version: '2' } }))).not.toBeNull();

@@ -7,6 +7,7 @@ import { createBackupAction } from '../../../src/operations/backup/backup.ts';
 import { createSubject } from '../../../src/operations/rehearse/plan-update.ts';
 import { rehearse } from '../../../src/operations/rehearse/rehearse.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 const image = 'windlass-test/busybox:1';
 const SETTLE_MS = 10_000;
@@ -121,7 +122,7 @@ describe('the stages before the update', () => {
     expect(await tryUpdate({}, { version: 2 })).toMatchObject({ outcome: 'inconclusive', code: 'SERVICE_CRASHED' });
   });
 
-  it.each(['Temporary failure in name resolution', ''])(
+  it.each(sweep(['Temporary failure in name resolution', ''], everyNth(2)))(
     'excuse a crash only if the version before it answers and then crashes in the same way, with the log %j',
     async (text) => {
       const { sim, tryUpdate } = await deployShop();
@@ -135,10 +136,15 @@ describe('the stages before the update', () => {
     },
   );
 
-  it.each([
-    ['inconclusive', 'in the same way', 1],
-    ['failed', 'with another exit code', 2],
-  ])('are %s if the old version crashes %s', async (outcome, _how, exitCode) => {
+  it.each(
+    sweep(
+      [
+        ['inconclusive', 'in the same way', 1],
+        ['failed', 'with another exit code', 2],
+      ],
+      everyNth(2),
+    ),
+  )('are %s if the old version crashes %s', async (outcome, _how, exitCode) => {
     const { sim, tryUpdate } = await deployShop(run('sleep 8; exit 1'));
     sim.world.serve = () => answer(200);
     expect((await tryUpdate(run(`sleep 8; exit ${exitCode}`))).outcome).toBe(outcome);

@@ -201,11 +201,16 @@ it.each([
   },
 );
 
-it.each([
-  { isReplaced: false, errors: [], expected: [expect.stringContaining('its rollback is incomplete')] },
-  { isReplaced: true, errors: [], expected: [] },
-  { isReplaced: true, errors: ['cannot remove archives'], expected: ['cannot remove archives'] },
-])('drops only the error of a replaced rollback from a single pass: %j', async ({ isReplaced, errors, expected }) => {
+it.each(
+  sweep(
+    [
+      { isReplaced: false, errors: [], expected: [expect.stringContaining('its rollback is incomplete')] },
+      { isReplaced: true, errors: [], expected: [] },
+      { isReplaced: true, errors: ['cannot remove archives'], expected: ['cannot remove archives'] },
+    ],
+    everyNth(3),
+  ),
+)('drops only the error of a replaced rollback from a single pass: %j', async ({ isReplaced, errors, expected }) => {
   const { world, good } = await getStuck();
   const planned = await plan(world, { archive: good });
   const log = vi.spyOn(Reporter.prototype, 'log');

@@ -83,12 +83,17 @@ const deployHooks = (hooks: object, more = '') =>
 const listPhases = (world: RestoreWorld, stack: string): readonly string[] =>
   world.sim.deps.store.runs(stack, 100).flatMap(({ hooks = [] }) => hooks.map(({ phase }) => phase));
 
-it.each([
-  { phase: 'pre_restore', fields: {} },
-  { phase: 'post_restore', fields: { safety: 'none', images: 'current' } },
-  { phase: 'post_restore', fields: { target: 'copy', ports: { web: ['8081:80'] }, isolated: true } },
-  { phase: 'post_restore', fields: { only: ['rows'], hooks: 'run' } },
-])('prints the request that gets past a failed $phase with $fields', async ({ phase, fields }) => {
+it.each(
+  sweep(
+    [
+      { phase: 'pre_restore', fields: {} },
+      { phase: 'post_restore', fields: { safety: 'none', images: 'current' } },
+      { phase: 'post_restore', fields: { target: 'copy', ports: { web: ['8081:80'] }, isolated: true } },
+      { phase: 'post_restore', fields: { only: ['rows'], hooks: 'run' } },
+    ],
+    everyNth(3),
+  ),
+)('prints the request that gets past a failed $phase with $fields', async ({ phase, fields }) => {
   const { world, archive } = await deployHooks({ [phase]: [{ job: 'fail' }] });
   const submit = openController(world);
   const request = { kind: 'Restore', stack: 'shop', archive, ...fields };
@@ -209,12 +214,17 @@ const failInApi = (phase: string): Record<string, string> => ({
   'apps/api/fail.job.yaml': toJob('api', 'exit 3'),
 });
 
-it.each([
-  { phase: 'pre_recover', suffix: '' },
-  { phase: 'post_restore', suffix: '' },
-  { phase: 'post_recover', suffix: '' },
-  { phase: 'post_restore', suffix: '2' },
-])('finishes a recovery with the printed requests if $phase fails (suffix $suffix)', async ({ phase, suffix }) => {
+it.each(
+  sweep(
+    [
+      { phase: 'pre_recover', suffix: '' },
+      { phase: 'post_restore', suffix: '' },
+      { phase: 'post_recover', suffix: '' },
+      { phase: 'post_restore', suffix: '2' },
+    ],
+    everyNth(3),
+  ),
+)('finishes a recovery with the printed requests if $phase fails (suffix $suffix)', async ({ phase, suffix }) => {
   const stacks = ['pg', 'api', 'site'];
   const { world } = await deployGroup(failInApi(phase), stacks);
   const archives: string[] = [];

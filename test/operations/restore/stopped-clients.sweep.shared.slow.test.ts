@@ -11,6 +11,7 @@ import { executeRequestOperation } from '../../../src/operations/requests/reques
 import type { Behaviour } from '../../sim/docker/behaviour.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 import { pinTo, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import { execute, planWork, toRequest } from './partial-fixture.ts';
 import { worlds } from './restore-fixture.ts';
 
@@ -113,7 +114,7 @@ const listRemarks = (world: RestoreWorld) => world.sim.deps.state.request.restor
 const FAILING = { hooks: { post_restore: [{ job: 'fail' }] } };
 
 describe('the restore of a database', () => {
-  it.each([{}, { only: ['db'] }])(
+  it.each(sweep([{}, { only: ['db'] }], everyNth(2)))(
     'restarts only the services that use it, and runs their hooks: %j',
     async (fields) => {
       const { world, starts, archive } = await deployPair();
@@ -238,11 +239,16 @@ function needClient(world: RestoreWorld, service: string, without: Behaviour): v
 describe('a stack that needs its own client', () => {
   const LOADING = { pre_backup: [{ sleep: '1s' }], post_restore: [{ sleep: '1s' }] };
 
-  it.each<[string, string, Behaviour, string]>([
-    ['exits', 'web', CRASH, ''],
-    ['is unhealthy', 'web', { kind: 'unhealthy' }, toFront('web', 'service_healthy')],
-    ['fails to migrate', 'migrate', CRASH, `${MIGRATE}\n  ${toFront('migrate', 'service_completed_successfully')}`],
-  ])('is restored although a service %s without it', async (_name, service, without, services) => {
+  it.each<[string, string, Behaviour, string]>(
+    sweep(
+      [
+        ['exits', 'web', CRASH, ''],
+        ['is unhealthy', 'web', { kind: 'unhealthy' }, toFront('web', 'service_healthy')],
+        ['fails to migrate', 'migrate', CRASH, `${MIGRATE}\n  ${toFront('migrate', 'service_completed_successfully')}`],
+      ],
+      everyNth(3),
+    ),
+  )('is restored although a service %s without it', async (_name, service, without, services) => {
     const { world, starts, archive } = await deployPair({ services });
     needClient(world, service, without);
     await run(world, { archive });
@@ -334,18 +340,23 @@ networks: { default: { name: shop_default } }`,
 describe("a client in the database's own stack", () => {
   const services = `cache: { ${IMAGE}, restart: always, environment: { DB_HOST: db } }\n  static: { ${IMAGE} }`;
 
-  it.each([
-    ['a whole restore', {}, {}, ['old']],
-    ['a partial restore', {}, { only: ['db'] }, ['old']],
-    ['a restore of other data', {}, { only: ['uploads'] }, []],
-    ['a rollback', FAILING.hooks, {}, ['old', 'new']],
-    [
-      'hooks that may load rows',
-      { pre_backup: [{ sleep: '1s' }], post_restore: [{ sleep: '1s' }] },
-      {},
-      ['old', 'old'],
-    ],
-  ])('starts on the right rows after %s', async (_name, hooks, fields, expected) => {
+  it.each(
+    sweep(
+      [
+        ['a whole restore', {}, {}, ['old']],
+        ['a partial restore', {}, { only: ['db'] }, ['old']],
+        ['a restore of other data', {}, { only: ['uploads'] }, []],
+        ['a rollback', FAILING.hooks, {}, ['old', 'new']],
+        [
+          'hooks that may load rows',
+          { pre_backup: [{ sleep: '1s' }], post_restore: [{ sleep: '1s' }] },
+          {},
+          ['old', 'old'],
+        ],
+      ],
+      everyNth(3),
+    ),
+  )('starts on the right rows after %s', async (_name, hooks, fields, expected) => {
     const { world, archive } = await deployPair({ services, hooks });
     const met: Record<string, unknown[]> = { cache: [], static: [] };
     const { engine } = world.sim.world;
@@ -375,7 +386,7 @@ describe("a client in the database's own stack", () => {
     expect(other.startedAtMs).toBe(before[1]);
   });
 
-  it.each([{}, { only: ['db'] }])(
+  it.each(sweep([{}, { only: ['db'] }], everyNth(2)))(
     'may crash until its server has loaded the rows, in the restore %j',
     async (fields) => {
       const { world, archive } = await deployPair({ services, login: '' });
@@ -412,10 +423,15 @@ describe("a client in the database's own stack", () => {
     expect(world.data.get('shop_rows')).toBe('new');
   });
 
-  it.each([
-    ['from the start', 0, 'new'],
-    ['later', 60_000, 'old'],
-  ])('gets little more time once its server answers, %s', async (_name, loadingMs, rows) => {
+  it.each(
+    sweep(
+      [
+        ['from the start', 0, 'new'],
+        ['later', 60_000, 'old'],
+      ],
+      everyNth(2),
+    ),
+  )('gets little more time once its server answers, %s', async (_name, loadingMs, rows) => {
     const { world, archive } = await deployPair({ services });
     const stack = toDocument('Stack', { app: 'server', databases: { db: 'mariadb' } });
     const { store } = world.sim.deps;
@@ -527,10 +543,15 @@ describe('the recovery of a client with its database', () => {
   });
 });
 
-it.each([
-  ['restore', '2 on old'],
-  ['recovery', '1 on old'],
-])('leaves no client down if the controller is killed during a %s', { timeout: 600_000 }, async (kind, expected) => {
+it.each(
+  sweep(
+    [
+      ['restore', '2 on old'],
+      ['recovery', '1 on old'],
+    ],
+    everyNth(2),
+  ),
+)('leaves no client down if the controller is killed during a %s', { timeout: 600_000 }, async (kind, expected) => {
   const reserved: number[] = [];
   const runWith = async (process: CrashingProcess): Promise<void> => {
     const { world, starts, archive, both } = await deployMigrated();

@@ -16,6 +16,7 @@ import type { RestoreRecord } from '../../../src/state/records/restore.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 import { declareShop, pinTo, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 import { type SelectWrite, Trace } from '../../sim/trace.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import { breakTarget, Fleet } from '../restore/move-to-node-fixture.ts';
 import { planWork } from '../restore/partial-fixture.ts';
 import { worlds } from '../restore/restore-fixture.ts';
@@ -241,7 +242,7 @@ async function traceScenario({ world, run, resume }: Scenario, crash?: RegExp): 
 }
 
 describe('the trace of a stop', () => {
-  it.each(KINDS)('is unchanged for %s', { timeout: 300_000 }, async (name, create, crashes) => {
+  it.each(sweep(KINDS, everyNth(3)))('is unchanged for %s', { timeout: 300_000 }, async (name, create, crashes) => {
     const traces: string[] = [];
     for (const crash of [undefined, ...crashes]) traces.push(await traceScenario(await create(), crash));
     await expect(traces.join('\n')).toMatchFileSnapshot(`stop-traces/${name}.txt`);

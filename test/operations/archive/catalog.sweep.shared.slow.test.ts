@@ -17,6 +17,7 @@ import { planRestore } from '../../../src/operations/restore/plan/plan-restore.t
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 const never = new AbortController().signal;
 const stack = (name: string): Record<string, string> => ({
@@ -480,16 +481,21 @@ describe('retention', () => {
   });
 
   const DAILY = 'schedule: "0 3 * * *"';
-  it.each([
-    ['a lower count', `${DAILY}, keep: { last: 3 }`, `${DAILY}, keep: { last: 1 }`, true],
-    ['another kind of count', `${DAILY}, keep: { last: 3 }`, `${DAILY}, keep: { monthly: 12 }`, true],
-    ['a first `keep`', DAILY, `${DAILY}, keep: { last: 1 }`, true],
-    ['a first schedule', 'keep: { last: 1 }', `${DAILY}, keep: { last: 1 }`, true],
-    ['a faster schedule', `${DAILY}, keep: { last: 3 }`, 'schedule: "* * * * *", keep: { last: 3 }', true],
-    ['a rare burst', `${DAILY}, keep: { last: 3 }`, 'schedule: "1-5 0 1 1 *", keep: { last: 3 }', true],
-    ['a slower schedule', `${DAILY}, keep: { last: 3 }`, 'schedule: "0 3 * * 0", keep: { last: 3 }', false],
-    ['another hour', `${DAILY}, keep: { last: 3 }`, 'schedule: "0 4 * * *", keep: { last: 3 }', false],
-  ])('after a commit with %s', async (_, before, after, isTighter) => {
+  it.each(
+    sweep(
+      [
+        ['a lower count', `${DAILY}, keep: { last: 3 }`, `${DAILY}, keep: { last: 1 }`, true],
+        ['another kind of count', `${DAILY}, keep: { last: 3 }`, `${DAILY}, keep: { monthly: 12 }`, true],
+        ['a first `keep`', DAILY, `${DAILY}, keep: { last: 1 }`, true],
+        ['a first schedule', 'keep: { last: 1 }', `${DAILY}, keep: { last: 1 }`, true],
+        ['a faster schedule', `${DAILY}, keep: { last: 3 }`, 'schedule: "* * * * *", keep: { last: 3 }', true],
+        ['a rare burst', `${DAILY}, keep: { last: 3 }`, 'schedule: "1-5 0 1 1 *", keep: { last: 3 }', true],
+        ['a slower schedule', `${DAILY}, keep: { last: 3 }`, 'schedule: "0 3 * * 0", keep: { last: 3 }', false],
+        ['another hour', `${DAILY}, keep: { last: 3 }`, 'schedule: "0 4 * * *", keep: { last: 3 }', false],
+      ],
+      everyNth(3),
+    ),
+  )('after a commit with %s', async (_, before, after, isTighter) => {
     const { sim, archives, backUp } = await setUp();
     const push = async (settings: string) => {
       const file = { 'stacks/one/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nbackup: { ${settings} }\n` };

@@ -27,6 +27,7 @@ import { listDumpProblems } from '../../../src/state/dump-proofs.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 const image = 'windlass-test/busybox:1';
 const DIRECTORY = '/var/lib/postgresql/data';
@@ -278,13 +279,18 @@ describe("a stack's dump jobs", () => {
   });
 });
 
-it.each([
-  ['a dump without a replay', { backup: { ...JOBS, restore: undefined } }],
-  ['a replay without a dump', { backup: { ...JOBS, dump: undefined } }],
-  ['a dump into an excluded volume', { backup: { ...JOBS, volumes: { exclude: ['data', 'dump'] } } }],
-  ['excluded paths in place of the volume', { backup: { ...JOBS, volumes: undefined, exclude: { data: ['*'] } } }],
-  ['a database on an excluded volume', { ...DATABASES, backup: { volumes: { exclude: ['data'] } } }],
-])('refuses %s, but still takes a safety archive', async (_, settings) => {
+it.each(
+  sweep(
+    [
+      ['a dump without a replay', { backup: { ...JOBS, restore: undefined } }],
+      ['a replay without a dump', { backup: { ...JOBS, dump: undefined } }],
+      ['a dump into an excluded volume', { backup: { ...JOBS, volumes: { exclude: ['data', 'dump'] } } }],
+      ['excluded paths in place of the volume', { backup: { ...JOBS, volumes: undefined, exclude: { data: ['*'] } } }],
+      ['a database on an excluded volume', { ...DATABASES, backup: { volumes: { exclude: ['data'] } } }],
+    ],
+    everyNth(3),
+  ),
+)('refuses %s, but still takes a safety archive', async (_, settings) => {
   const shop = await deployShop(settings);
   expect(await shop.validate()).toMatchObject([
     { severity: 'error', code: 'SPEC_INVALID', place: { file: 'shop/stack.yaml' } },
@@ -302,15 +308,20 @@ describe('a declared database', () => {
     expect(() => encodeManifest({ ...manifest, databases: [] })).toThrow();
   });
 
-  it.each([
-    ['its dump fails twice', { endDump: () => 1 }],
-    ['its dump is cut off', { dump: ROWS }],
-    ['its dump lacks a table', { dump: `${DUMP_END}\n` }],
-    ['its replay fails', { endReplay: async () => 3 }],
-    ['its replay loses a row', { replayedRows: 1 }],
-    ["a dump would lack the rows of an extension's table", { extensionTables: listQueue(500) }],
-    ['there is no room to check its extensions', { extensionTables: listQueue(0), freeBytes: 1024 }],
-  ])('is archived as stopped files while %s, with one notice', async (_, failure) => {
+  it.each(
+    sweep(
+      [
+        ['its dump fails twice', { endDump: () => 1 }],
+        ['its dump is cut off', { dump: ROWS }],
+        ['its dump lacks a table', { dump: `${DUMP_END}\n` }],
+        ['its replay fails', { endReplay: async () => 3 }],
+        ['its replay loses a row', { replayedRows: 1 }],
+        ["a dump would lack the rows of an extension's table", { extensionTables: listQueue(500) }],
+        ['there is no room to check its extensions', { extensionTables: listQueue(0), freeBytes: 1024 }],
+      ],
+      everyNth(3),
+    ),
+  )('is archived as stopped files while %s, with one notice', async (_, failure) => {
     const shop = await deployShop(DATABASES);
     const healthy = { ...shop.server };
     Object.assign(shop.server, failure);

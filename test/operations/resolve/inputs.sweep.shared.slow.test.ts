@@ -7,6 +7,7 @@ import { digestParts } from '../../../src/core/render/content-digests.ts';
 import { LABELS } from '../../../src/core/state/labels.ts';
 import { link } from '../../sim/memory-source.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 type Files = Record<string, string | null>;
 
@@ -44,62 +45,76 @@ const BASE = { 'shop/base/Dockerfile': FROM };
 const NEW_BASE = { 'shop/base/Dockerfile': `${FROM}ENV A=1\n` };
 const BASE_SERVICE = '  base: { build: ./base, image: shop-base, scale: 0 }\n';
 
-it.each<[string, Files, Files]>([
-  ['a file behind a link', { ...mounting('./a'), 'shop/a': link('../lib/a'), 'lib/a': '1' }, { 'lib/a': '2' }],
-  ['a folder behind a link', { ...mounting('./a'), 'shop/a': link('b'), 'shop/b/x': '1' }, { 'shop/b/y': '2' }],
-  ['a file in a linked folder', { ...mounting('./a/x'), 'shop/a': link('../lib'), 'lib/x': '1' }, { 'lib/x': '2' }],
-  [
-    'a link in a chain',
-    { ...mounting('./a'), 'shop/a': link('../lib/now/x'), 'lib/now': link('v1'), 'lib/v1/x': '1', 'lib/v2/x': '2' },
-    { 'lib/now': link('v2') },
-  ],
-  [
-    'the target of a link that is only signalled',
-    {
-      ...mounting('./a', ', x-windlass: { onFileChange: "signal:HUP" }'),
-      'shop/a': link('b'),
-      'shop/b': '1',
-      'shop/c': '2',
-    },
-    { 'shop/a': link('c') },
-  ],
-  [
-    'a config behind a link',
-    { ...compose(`${IMAGE}, configs: [c]`, 'configs: { c: { file: ./a } }\n'), 'shop/a': link('b'), 'shop/b': '1' },
-    { 'shop/b': '2' },
-  ],
-  [
-    'a seccomp profile',
-    { ...compose(`${IMAGE}, security_opt: ["seccomp=../lib/p.json"]`), 'lib/p.json': '{}' },
-    { 'lib/p.json': '{"a":1}' },
-  ],
-  [
-    'a linked context',
-    { ...compose('build: ./app'), 'shop/app': link('../lib'), 'lib/Dockerfile': COPY },
-    { 'lib/x': '1' },
-  ],
-  [
-    'a Dockerfile outside the context',
-    { ...compose('build: { context: ./app, dockerfile: ../../lib/D }'), 'shop/app/x': '1', 'lib/D': FROM },
-    { 'lib/D': COPY },
-  ],
-  [
-    'a Dockerfile that ignores itself',
-    { ...compose('build: ./app'), 'shop/app/.dockerignore': 'Dockerfile', 'shop/app/Dockerfile': FROM },
-    { 'shop/app/Dockerfile': COPY },
-  ],
-  [
-    'a file that only the ignore file of the context excludes',
-    { ...compose('build: .'), 'shop/Dockerfile': COPY, 'shop/.dockerignore': 'x', 'shop/Dockerfile.dockerignore': 'y' },
-    { 'shop/x': '1' },
-  ],
-  [
-    'the image after FROM',
-    { ...compose('build: ./web', BASE_SERVICE), ...BASE, 'shop/web/Dockerfile': 'FROM shop-base\n' },
-    NEW_BASE,
-  ],
-  ['the build of another service that it runs', { ...compose('image: shop-base', BASE_SERVICE), ...BASE }, NEW_BASE],
-])('recreates a service for a change of %s', async (_name, before, change) => {
+it.each<[string, Files, Files]>(
+  sweep(
+    [
+      ['a file behind a link', { ...mounting('./a'), 'shop/a': link('../lib/a'), 'lib/a': '1' }, { 'lib/a': '2' }],
+      ['a folder behind a link', { ...mounting('./a'), 'shop/a': link('b'), 'shop/b/x': '1' }, { 'shop/b/y': '2' }],
+      ['a file in a linked folder', { ...mounting('./a/x'), 'shop/a': link('../lib'), 'lib/x': '1' }, { 'lib/x': '2' }],
+      [
+        'a link in a chain',
+        { ...mounting('./a'), 'shop/a': link('../lib/now/x'), 'lib/now': link('v1'), 'lib/v1/x': '1', 'lib/v2/x': '2' },
+        { 'lib/now': link('v2') },
+      ],
+      [
+        'the target of a link that is only signalled',
+        {
+          ...mounting('./a', ', x-windlass: { onFileChange: "signal:HUP" }'),
+          'shop/a': link('b'),
+          'shop/b': '1',
+          'shop/c': '2',
+        },
+        { 'shop/a': link('c') },
+      ],
+      [
+        'a config behind a link',
+        { ...compose(`${IMAGE}, configs: [c]`, 'configs: { c: { file: ./a } }\n'), 'shop/a': link('b'), 'shop/b': '1' },
+        { 'shop/b': '2' },
+      ],
+      [
+        'a seccomp profile',
+        { ...compose(`${IMAGE}, security_opt: ["seccomp=../lib/p.json"]`), 'lib/p.json': '{}' },
+        { 'lib/p.json': '{"a":1}' },
+      ],
+      [
+        'a linked context',
+        { ...compose('build: ./app'), 'shop/app': link('../lib'), 'lib/Dockerfile': COPY },
+        { 'lib/x': '1' },
+      ],
+      [
+        'a Dockerfile outside the context',
+        { ...compose('build: { context: ./app, dockerfile: ../../lib/D }'), 'shop/app/x': '1', 'lib/D': FROM },
+        { 'lib/D': COPY },
+      ],
+      [
+        'a Dockerfile that ignores itself',
+        { ...compose('build: ./app'), 'shop/app/.dockerignore': 'Dockerfile', 'shop/app/Dockerfile': FROM },
+        { 'shop/app/Dockerfile': COPY },
+      ],
+      [
+        'a file that only the ignore file of the context excludes',
+        {
+          ...compose('build: .'),
+          'shop/Dockerfile': COPY,
+          'shop/.dockerignore': 'x',
+          'shop/Dockerfile.dockerignore': 'y',
+        },
+        { 'shop/x': '1' },
+      ],
+      [
+        'the image after FROM',
+        { ...compose('build: ./web', BASE_SERVICE), ...BASE, 'shop/web/Dockerfile': 'FROM shop-base\n' },
+        NEW_BASE,
+      ],
+      [
+        'the build of another service that it runs',
+        { ...compose('image: shop-base', BASE_SERVICE), ...BASE },
+        NEW_BASE,
+      ],
+    ],
+    everyNth(3),
+  ),
+)('recreates a service for a change of %s', async (_name, before, change) => {
   expect(await apply(before)).toEqual([]);
   const { id } = getWeb();
   expect(await plan(change)).toEqual([expect.stringMatching(/^recreate web: (content|build)-changed/)]);

@@ -5,6 +5,7 @@ import { locateBindSource } from '../../../src/core/state/relative-bind.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
 import { memoryFolder } from '../../sim/memory-folder.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 let sim: SimEnvironment;
 let checkout: string;
@@ -228,14 +229,19 @@ describe.each([
     const listLeft = (): string[] =>
       ['key', 'sub/photo.jpg'].filter((path) => existsSync(join(sourceOf('shop'), path)));
 
-    it.each([
-      [{ '.gitignore': 'data/\n' }, ['key', 'sub/photo.jpg']],
-      [{ 'stacks/shop/.gitignore': '/data\r\n' }, ['key', 'sub/photo.jpg']],
-      [{ 'stacks/shop/data/.gitignore': '*\n!.gitignore\n' }, ['key', 'sub/photo.jpg']],
-      [{ '.gitignore': 'key\n*.jpg\n', 'stacks/.gitignore': '!key\n' }, ['sub/photo.jpg']],
-      [{ '.gitignore': '/data\nKEY\n', 'stacks/other/.gitignore': '*' }, []],
-      [{}, []],
-    ])('stays only if it is ignored, by %j', async (rules, left) => {
+    it.each(
+      sweep(
+        [
+          [{ '.gitignore': 'data/\n' }, ['key', 'sub/photo.jpg']],
+          [{ 'stacks/shop/.gitignore': '/data\r\n' }, ['key', 'sub/photo.jpg']],
+          [{ 'stacks/shop/data/.gitignore': '*\n!.gitignore\n' }, ['key', 'sub/photo.jpg']],
+          [{ '.gitignore': 'key\n*.jpg\n', 'stacks/.gitignore': '!key\n' }, ['sub/photo.jpg']],
+          [{ '.gitignore': '/data\nKEY\n', 'stacks/other/.gitignore': '*' }, []],
+          [{}, []],
+        ],
+        everyNth(3),
+      ),
+    )('stays only if it is ignored, by %j', async (rules, left) => {
       write(inCheckout('shop/data/upload'), 'live');
       await deploy({ ...stack('shop', './data:/data'), ...FILES });
       await deploy({ ...UNTRACKED, ...rules });

@@ -6,6 +6,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Change } from '../../../src/core/diff/change.ts';
 import { previewMerge } from '../../../src/operations/preview/preview-merge.ts';
 import { getEvaluatedStack } from '../../../src/operations/resolve/evaluated-stack.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import { deployFleet, encrypt, type Files, IMAGE, SECRET, stackFile } from './preview-fixture.ts';
 
 const inShop = (files: Files): Files =>
@@ -76,19 +77,24 @@ describe.each(['compose', 'swarm'])('on %s', (runtime) => {
       : { ...files, 'compose.yaml': files['compose.yaml'].replace('"./data:/data",', '') };
   const deploy = () => deployShop(adapt({ ...FILES, 'stack.yaml': settings() }), OVERLAY);
 
-  it.each<[string, Files, readonly string[]]>([
-    ['a file that nothing uses', { 'notes.txt': 'a' }, []],
-    ['an image', withWeb({ image: '$REGISTRY/web:2' }), ['web']],
-    ['one more port', withWeb({ ports: ['9000:90', '$PORT:80'] }), ['web']],
-    ['the default of an unset variable', withEnvironment({ MODE: '${MODE:-b}' }), ['web']],
-    ['the default of a variable that the host sets', withEnvironment({ NET: '${NET:-b}' }), []],
-    ['a switch that becomes a literal', withEnvironment({ DEBUG: 'false' }), ['web']],
-    ['a dropped env file', project(WEB, REST, { ...DB, env_file: ['sops.env'] }), ['db']],
-    ['an encrypted value', { 'sops.env': encrypt({ ...SOPS, SOPS_PASSWORD: 'rotated-password' }) }, ['db']],
-    ['an encrypted count', { 'sops.env': encrypt({ ...SOPS, WORKERS: '3' }) }, ['db']],
-    ['an encrypted switch', { 'sops.env': encrypt({ ...SOPS, VERBOSE: 'false' }) }, ['db']],
-    ['a mounted encrypted file', { 'key.env': encrypt({ KEY: 'rotated-key' }) }, ['db']],
-  ])('predicts the change of %s', async (_, changes, services) => {
+  it.each<[string, Files, readonly string[]]>(
+    sweep(
+      [
+        ['a file that nothing uses', { 'notes.txt': 'a' }, []],
+        ['an image', withWeb({ image: '$REGISTRY/web:2' }), ['web']],
+        ['one more port', withWeb({ ports: ['9000:90', '$PORT:80'] }), ['web']],
+        ['the default of an unset variable', withEnvironment({ MODE: '${MODE:-b}' }), ['web']],
+        ['the default of a variable that the host sets', withEnvironment({ NET: '${NET:-b}' }), []],
+        ['a switch that becomes a literal', withEnvironment({ DEBUG: 'false' }), ['web']],
+        ['a dropped env file', project(WEB, REST, { ...DB, env_file: ['sops.env'] }), ['db']],
+        ['an encrypted value', { 'sops.env': encrypt({ ...SOPS, SOPS_PASSWORD: 'rotated-password' }) }, ['db']],
+        ['an encrypted count', { 'sops.env': encrypt({ ...SOPS, WORKERS: '3' }) }, ['db']],
+        ['an encrypted switch', { 'sops.env': encrypt({ ...SOPS, VERBOSE: 'false' }) }, ['db']],
+        ['a mounted encrypted file', { 'key.env': encrypt({ KEY: 'rotated-key' }) }, ['db']],
+      ],
+      everyNth(3),
+    ),
+  )('predicts the change of %s', async (_, changes, services) => {
     const { preview, merge } = await deploy();
     const report = await preview(adapt(changes));
     const real = await merge(adapt(changes));

@@ -6,6 +6,7 @@ import { DatabaseServer } from '../../../src/operations/databases/server.ts';
 import { watchSqliteFiles } from '../../../src/operations/databases/sqlite-watch.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 const image = 'windlass-test/busybox:1';
 const HEAD = 'apiVersion: windlass/v1\nkind: Stack\n';
@@ -77,13 +78,16 @@ it('holds an update that deletes a fifth of a table, which the old version leave
   expect(status.lastRehearsal).toMatchObject({ outcome: 'failed', step: 'tables', code: 'ROWS_DIFFER' });
 });
 
-it.each([568, 20])('passes with a warning if %i rows are left, but the old version deletes some too', async (left) => {
-  const { sim, status } = await update([699, ...Array(9).fill(left)], { oldRows: 650 });
-  expect(status.lastRun?.outcome).toBe('succeeded');
-  expect(status.lastRehearsal?.outcome).toBe('passed');
-  const warnings = sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === 'TablesShrank');
-  expect(warnings).toMatchObject([{ stack: 'shop', level: 'warning' }]);
-});
+it.each(sweep([568, 20], everyNth(2)))(
+  'passes with a warning if %i rows are left, but the old version deletes some too',
+  async (left) => {
+    const { sim, status } = await update([699, ...Array(9).fill(left)], { oldRows: 650 });
+    expect(status.lastRun?.outcome).toBe('succeeded');
+    expect(status.lastRehearsal?.outcome).toBe('passed');
+    const warnings = sim.deps.store.events({ limit: 100 }).filter(({ reason }) => reason === 'TablesShrank');
+    expect(warnings).toMatchObject([{ stack: 'shop', level: 'warning' }]);
+  },
+);
 
 it('warns of an update that goes on after an inconclusive rehearsal', async () => {
   const { sim, status } = await update([5000]);
@@ -108,7 +112,7 @@ it('passes an update that puts most rows back before it answers, and names the t
   expect(note).toHaveBeenCalledWith(expect.stringMatching(/warning.*orders.*5000.*4000/));
 });
 
-it.each(['', 'hooks: { test: [{ sleep: 1s }] }'])(
+it.each(sweep(['', 'hooks: { test: [{ sleep: 1s }] }'], everyNth(2)))(
   'passes an update that reloads a table, with %j',
   async (settings) => {
     const { status } = await update([5000, 0, 0, 500, 500, 1500, 2000, 3000], { settings });
@@ -122,10 +126,15 @@ it('holds an update soon after its table has stopped filling', async () => {
   expect(countRows).toHaveBeenCalledTimes(7);
 });
 
-it.each([
-  ["the stack's timeout", 'ROWS_DIFFER', { settings: 'timeout: 40s' }],
-  ['the limit of the rehearsal', 'REHEARSAL_FAILED', { limitMs: 40_000 }],
-])('holds an update whose table is still filling at %s', async (_limit, code, options) => {
+it.each(
+  sweep(
+    [
+      ["the stack's timeout", 'ROWS_DIFFER', { settings: 'timeout: 40s' }],
+      ['the limit of the rehearsal', 'REHEARSAL_FAILED', { limitMs: 40_000 }],
+    ],
+    everyNth(2),
+  ),
+)('holds an update whose table is still filling at %s', async (_limit, code, options) => {
   const { status } = await update([5000, ...Array(100).keys()], options);
   expect(status.lastRun?.outcome).toBe('failed');
   expect(status.lastRehearsal?.code).toBe(code);
@@ -167,10 +176,15 @@ async function deployNotes(world: RestoreWorld, safeUpdates = 'when-possible') {
   return release;
 }
 
-it.each([
-  ['failed', 'deletes a fifth of', [{ name: 'notes', rows: 568 }]],
-  ['succeeded', 'drops', []],
-])('has %s with an update that %s a table of a SQLite file', async (outcome, _, left) => {
+it.each(
+  sweep(
+    [
+      ['failed', 'deletes a fifth of', [{ name: 'notes', rows: 568 }]],
+      ['succeeded', 'drops', []],
+    ],
+    everyNth(2),
+  ),
+)('has %s with an update that %s a table of a SQLite file', async (outcome, _, left) => {
   const openPayloads = RestoreWorld.prototype.payloads;
   const payloads = vi.spyOn(RestoreWorld.prototype, 'payloads').mockImplementation(function (this: RestoreWorld, node) {
     return { ...openPayloads.call(this, node), findSqliteFiles };

@@ -23,6 +23,7 @@ import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
 import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 
 const MOUNTS = ['./acme.json:/acme.json', './data:/data', './conf:/conf:ro'];
 const compose = (mounts = MOUNTS, extra = ''): string =>
@@ -80,29 +81,34 @@ beforeEach(async () => {
 afterEach(() => sim.dispose());
 
 describe('a file that only the service changed', () => {
-  it.each<[string, string, (path: string) => void]>([
-    ['written in place', 'modified', write],
-    ['set to content that git has elsewhere', 'modified', (path) => write(path, '1')],
-    [
-      'replaced by rename',
-      'modified',
-      (path) => {
-        write('data/tmp');
-        renameSync(hostPath('data/tmp'), hostPath(path));
-      },
-    ],
-    ['deleted', 'deleted', (path) => rmSync(hostPath(path))],
-    ['deleted with its folder', 'deleted', () => rmSync(hostPath('data/sub'), { recursive: true })],
-    ['turned into a folder', 'replaced', replaceWithFolder],
-    [
-      'hidden by a link',
-      'replaced',
-      () => {
-        renameSync(hostPath('data/sub'), hostPath('data/v2'));
-        symlinkSync('v2', hostPath('data/sub'));
-      },
-    ],
-  ])('is not drift and survives an update when %s', async (_title, change, act) => {
+  it.each<[string, string, (path: string) => void]>(
+    sweep(
+      [
+        ['written in place', 'modified', write],
+        ['set to content that git has elsewhere', 'modified', (path) => write(path, '1')],
+        [
+          'replaced by rename',
+          'modified',
+          (path) => {
+            write('data/tmp');
+            renameSync(hostPath('data/tmp'), hostPath(path));
+          },
+        ],
+        ['deleted', 'deleted', (path) => rmSync(hostPath(path))],
+        ['deleted with its folder', 'deleted', () => rmSync(hostPath('data/sub'), { recursive: true })],
+        ['turned into a folder', 'replaced', replaceWithFolder],
+        [
+          'hidden by a link',
+          'replaced',
+          () => {
+            renameSync(hostPath('data/sub'), hostPath('data/v2'));
+            symlinkSync('v2', hostPath('data/sub'));
+          },
+        ],
+      ],
+      everyNth(3),
+    ),
+  )('is not drift and survives an update when %s', async (_title, change, act) => {
     act('data/sub/db');
     await expectInSync();
     await deploy({ 'conf/c': '2', 'data/other': 'x' });
@@ -235,19 +241,22 @@ describe('a file that only the service changed', () => {
 });
 
 describe.each(['service', 'git'] as const)('a conflict resolved for %s', (side) => {
-  it.each(['acme.json', 'data/sub/db', 'data/added'])('deploys that version of %s, once', async (path) => {
-    write(path);
-    push({ [path]: 'v2', 'conf/c': '2' });
-    await expectConflict(path);
-    expect(await resolve(side)).toEqual([{ path: `shop/${path}`, kept: side, copy: expect.any(String) }]);
-    write(path, 'rows 2');
-    sim.crash();
-    await deploy();
-    expect([read(path), readSaved()]).toEqual(side === 'git' ? ['v2', ['rows', 'rows 2']] : ['rows 2', ['rows']]);
-    write(path);
-    push({ [path]: 'v3' });
-    await expectConflict(path);
-  });
+  it.each(sweep(['acme.json', 'data/sub/db', 'data/added'], everyNth(3)))(
+    'deploys that version of %s, once',
+    async (path) => {
+      write(path);
+      push({ [path]: 'v2', 'conf/c': '2' });
+      await expectConflict(path);
+      expect(await resolve(side)).toEqual([{ path: `shop/${path}`, kept: side, copy: expect.any(String) }]);
+      write(path, 'rows 2');
+      sim.crash();
+      await deploy();
+      expect([read(path), readSaved()]).toEqual(side === 'git' ? ['v2', ['rows', 'rows 2']] : ['rows 2', ['rows']]);
+      write(path);
+      push({ [path]: 'v3' });
+      await expectConflict(path);
+    },
+  );
 
   it('keeps a folder that replaced the file', async () => {
     replaceWithFolder('data/sub/db');

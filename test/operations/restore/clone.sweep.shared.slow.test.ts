@@ -27,6 +27,7 @@ import { getOperationStack } from '../../../src/state/request-subjects.ts';
 import { listQuiescedStacks } from '../../../src/state/stops.ts';
 import { pluggedApp } from '../../sim/plugged-app.ts';
 import { CrashingProcess, never, type RestoreWorld } from '../../sim/restore-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import {
   archiveOf,
   backups,
@@ -65,10 +66,15 @@ describe('a clone', () => {
     expect(listPhases(world)).toEqual(['pre_clone', 'post_clone']);
   });
 
-  it.each([
-    ['that was never restored', false],
-    ['that was itself restored', true],
-  ])('of an app instance %s generates new secrets with the original policies', async (_, isRestored) => {
+  it.each(
+    sweep(
+      [
+        ['that was never restored', false],
+        ['that was itself restored', true],
+      ],
+      everyNth(2),
+    ),
+  )('of an app instance %s generates new secrets with the original policies', async (_, isRestored) => {
     const world = await deployShop({
       'apps/pg/app.yaml': `apiVersion: windlass/v1
 kind: App
@@ -415,54 +421,58 @@ describe('a move', () => {
   const portsOf = (world: RestoreWorld, name: string): readonly number[] =>
     world.sim.world.container(name).spec.ports.map((port) => port.published);
 
-  it.each([false, true])('reuses the ports of the stopped source (from an archive: %s)', async (isNamed) => {
-    const world = await deployShop(PUBLISHED);
-    // The target sorts after the source, so it cannot win the port by evaluation order.
-    const asked = { ...request, target: 'zoo', ...(isNamed ? { archive: await archiveOf(world) } : {}) };
-    const beside = await tryPlan(world, { ...asked, kind: 'Clone' }).then(JSON.stringify, String);
-    expect(beside).toMatch(isNamed ? /zoo .*port 8080/ : /port 8080 of service web/);
-    const { engine: runtime } = world.sim.deps;
-    const up = runtime.up.bind(runtime);
-    const meanwhile: string[] = [];
-    runtime.up = async (input) => {
-      const done = await up(input);
-      const { store } = world.sim.deps;
-      // Suspending the source must not hide the move's hold.
-      for (const isSuspended of [false, true]) {
-        if (isSuspended) store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-        const [source] = (await createPlan(new OperationContext(world.sim.deps), ['shop'])).evaluations;
-        meanwhile.push(`${input.project} beside shop ${source?.kind}`);
+  it.each(sweep([false, true], everyNth(2)))(
+    'reuses the ports of the stopped source (from an archive: %s)',
+    async (isNamed) => {
+      const world = await deployShop(PUBLISHED);
+      // The target sorts after the source, so it cannot win the port by evaluation order.
+      const asked = { ...request, target: 'zoo', ...(isNamed ? { archive: await archiveOf(world) } : {}) };
+      const beside = await tryPlan(world, { ...asked, kind: 'Clone' }).then(JSON.stringify, String);
+      expect(beside).toMatch(isNamed ? /zoo .*port 8080/ : /port 8080 of service web/);
+      const { engine: runtime } = world.sim.deps;
+      const up = runtime.up.bind(runtime);
+      const meanwhile: string[] = [];
+      runtime.up = async (input) => {
+        const done = await up(input);
+        const { store } = world.sim.deps;
+        // Suspending the source must not hide the move's hold.
+        for (const isSuspended of [false, true]) {
+          if (isSuspended)
+            store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+          const [source] = (await createPlan(new OperationContext(world.sim.deps), ['shop'])).evaluations;
+          meanwhile.push(`${input.project} beside shop ${source?.kind}`);
+        }
+        store.deleteHold('shop', 'suspended', '');
+        return done;
+      };
+      await run(world, await planned(world, asked), { backUpSource: realBackup(world) });
+      expect(meanwhile).toEqual(['zoo beside shop evaluated', 'zoo beside shop evaluated']);
+      expect([portsOf(world, 'zoo-web-1'), world.sim.world.container('zoo-web-1').state]).toEqual([[8080], 'running']);
+      expect(world.sim.world.containersOf('shop')).toEqual([]);
+      // Git still declares the held source. It must not claim the port, whether or not the target is running.
+      const cliCtx = new OperationContext(world.sim.deps);
+      const before = await world.sim.run(createPlan(cliCtx));
+      expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop evaluated']);
+      expect([...before.held.keys()]).toEqual(['shop']);
+      world.sim.source.push({
+        ...PUBLISHED,
+        'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'],
+        'stacks/zoo/stack.yaml': STACK,
+      });
+      for (const isUp of [true, false]) {
+        if (!isUp) world.sim.world.stop('zoo-web-1');
+        const { evaluations } = await world.sim.run(createPlan(cliCtx));
+        expect(evaluations.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual([
+          'shop evaluated',
+          'zoo evaluated',
+        ]);
       }
-      store.deleteHold('shop', 'suspended', '');
-      return done;
-    };
-    await run(world, await planned(world, asked), { backUpSource: realBackup(world) });
-    expect(meanwhile).toEqual(['zoo beside shop evaluated', 'zoo beside shop evaluated']);
-    expect([portsOf(world, 'zoo-web-1'), world.sim.world.container('zoo-web-1').state]).toEqual([[8080], 'running']);
-    expect(world.sim.world.containersOf('shop')).toEqual([]);
-    // Git still declares the held source. It must not claim the port, whether or not the target is running.
-    const cliCtx = new OperationContext(world.sim.deps);
-    const before = await world.sim.run(createPlan(cliCtx));
-    expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop evaluated']);
-    expect([...before.held.keys()]).toEqual(['shop']);
-    world.sim.source.push({
-      ...PUBLISHED,
-      'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'],
-      'stacks/zoo/stack.yaml': STACK,
-    });
-    for (const isUp of [true, false]) {
-      if (!isUp) world.sim.world.stop('zoo-web-1');
-      const { evaluations } = await world.sim.run(createPlan(cliCtx));
-      expect(evaluations.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual([
-        'shop evaluated',
-        'zoo evaluated',
-      ]);
-    }
-    world.sim.deps.store.deleteHold('shop', 'held', '');
-    world.sim.world.start('zoo-web-1');
-    const resumed = (await world.sim.run(createPlan(cliCtx, ['shop']))).evaluations[0];
-    expect(resumed?.kind === 'refused' ? resumed.fault.code : resumed?.kind).toBe('PORT_TAKEN');
-  });
+      world.sim.deps.store.deleteHold('shop', 'held', '');
+      world.sim.world.start('zoo-web-1');
+      const resumed = (await world.sim.run(createPlan(cliCtx, ['shop']))).evaluations[0];
+      expect(resumed?.kind === 'refused' ? resumed.fault.code : resumed?.kind).toBe('PORT_TAKEN');
+    },
+  );
 
   it('of a clone keeps the ports that the clone was given', async () => {
     const world = await deployShop(PUBLISHED);
@@ -532,41 +542,43 @@ volumes: { include: [dump] }
     expect(listQuiesceKeys(world)).toEqual([]);
   });
 
-  it.each([
-    ['recorded', 'running'],
-    ['not recorded', 'running'],
-    ['recorded', 'restarting'],
-    ['recorded', 'exited'],
-    ['not recorded', 'exited'],
-  ] as const)(
-    'repeats the backup on resume if the source restarted (first archive %s, source %s)',
-    async (which, state) => {
-      const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
-      const plan = await planned(world, request);
-      const unreachable = new Fault('ENGINE_UNREACHABLE', 'it restarts');
-      const isRecorded = which === 'recorded';
-      if (isRecorded) world.sim.world.failNext('up', unreachable, 1);
-      const backups: string[] = [];
-      const archiveLive = async (stack: string, move?: string) => {
-        backups.push(await realBackup(world)(stack, move));
-        if (!isRecorded && backups.length === 1) throw unreachable;
-        return backups.at(-1) ?? '';
-      };
-      await expect(run(world, plan, { backUpSource: archiveLive })).rejects.toMatchObject({
-        code: 'ENGINE_UNREACHABLE',
-      });
-      expect([getSourceState(world), listQuiesceKeys(world).length, backups.length]).toEqual(['exited', 2, 1]);
-      expect(world.sim.deps.state.request.clones.get('q1')?.archive).toBe(isRecorded ? backups[0] : null);
-      await world.sim.clock.advance(1_000);
-      world.sim.world.start('shop-web-1');
-      world.sim.world.container('shop-web-1').state = state;
-      world.data.set('shop_data', 'written since');
-      await run(world, plan, { backUpSource: archiveLive });
-      expect(world.readMount('shop2-web-1', '/data')).toBe('written since');
-      expect(backups[1]).not.toBe(backups[0]);
-      expect([listQuiesceKeys(world), world.sim.world.containersOf('shop')]).toEqual([[], []]);
-    },
-  );
+  it.each(
+    sweep(
+      [
+        ['recorded', 'running'],
+        ['not recorded', 'running'],
+        ['recorded', 'restarting'],
+        ['recorded', 'exited'],
+        ['not recorded', 'exited'],
+      ] as const,
+      everyNth(3),
+    ),
+  )('repeats the backup on resume if the source restarted (first archive %s, source %s)', async (which, state) => {
+    const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
+    const plan = await planned(world, request);
+    const unreachable = new Fault('ENGINE_UNREACHABLE', 'it restarts');
+    const isRecorded = which === 'recorded';
+    if (isRecorded) world.sim.world.failNext('up', unreachable, 1);
+    const backups: string[] = [];
+    const archiveLive = async (stack: string, move?: string) => {
+      backups.push(await realBackup(world)(stack, move));
+      if (!isRecorded && backups.length === 1) throw unreachable;
+      return backups.at(-1) ?? '';
+    };
+    await expect(run(world, plan, { backUpSource: archiveLive })).rejects.toMatchObject({
+      code: 'ENGINE_UNREACHABLE',
+    });
+    expect([getSourceState(world), listQuiesceKeys(world).length, backups.length]).toEqual(['exited', 2, 1]);
+    expect(world.sim.deps.state.request.clones.get('q1')?.archive).toBe(isRecorded ? backups[0] : null);
+    await world.sim.clock.advance(1_000);
+    world.sim.world.start('shop-web-1');
+    world.sim.world.container('shop-web-1').state = state;
+    world.data.set('shop_data', 'written since');
+    await run(world, plan, { backUpSource: archiveLive });
+    expect(world.readMount('shop2-web-1', '/data')).toBe('written since');
+    expect(backups[1]).not.toBe(backups[0]);
+    expect([listQuiesceKeys(world), world.sim.world.containersOf('shop')]).toEqual([[], []]);
+  });
 
   it('repeats the backup if the source restarts during it, up to three attempts', async () => {
     for (const restarts of [1, 9]) {

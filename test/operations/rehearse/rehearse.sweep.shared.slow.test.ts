@@ -15,6 +15,7 @@ import { abandonInterruptedDrills, cleanUpInterruptedDrills } from '../../../src
 import { windlass } from '../../cli/fake-terminal.ts';
 import { computeSimImageId } from '../../sim/docker/world.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import { captureState, deployShop, FILES, worlds } from '../restore/drill-fixture.ts';
 
 const HEAD = 'apiVersion: windlass/v1\n';
@@ -304,13 +305,18 @@ describe('the gate', () => {
     expect(listRuns(world, 'deploy')[0].hooks).toBeUndefined();
   });
 
-  it.each([
-    ['nothing', 1, async () => {}],
-    ['another stack', 1, (world, files) => world.sim.source.push({ ...files, 'README.md': 'more' })],
-    ['the archive', 2, (world) => archive(world, { data: 'more rows' })],
-    ['a job', 2, (world) => world.sim.source.push(declare({ version: 2, settings: GATE, script: 'echo other' }))],
-    ['the service', 2, (world) => world.sim.source.push(declare({ version: 3, settings: GATE }))],
-  ])('after a change of %s, takes %i rehearsals in all', async (_what, count, change) => {
+  it.each(
+    sweep(
+      [
+        ['nothing', 1, async () => {}],
+        ['another stack', 1, (world, files) => world.sim.source.push({ ...files, 'README.md': 'more' })],
+        ['the archive', 2, (world) => archive(world, { data: 'more rows' })],
+        ['a job', 2, (world) => world.sim.source.push(declare({ version: 2, settings: GATE, script: 'echo other' }))],
+        ['the service', 2, (world) => world.sim.source.push(declare({ version: 3, settings: GATE }))],
+      ],
+      everyNth(3),
+    ),
+  )('after a change of %s, takes %i rehearsals in all', async (_what, count, change) => {
     const world = await deployFirst({ settings: GATE });
     const files = declare({ version: 2, settings: GATE });
     world.sim.source.push(files);
@@ -321,13 +327,18 @@ describe('the gate', () => {
   });
 
   const LABELLED = '    labels: { title: one }\n';
-  it.each([
-    ['a first label', 0, '', { service: LABELLED }],
-    ['a label', 0, LABELLED, { service: LABELLED.replace('one', 'two') }],
-    ['a label and a variable', 1, LABELLED, { version: 2 }],
-    ['a label and a job', 1, LABELLED, { script: 'echo other' }],
-    ['a label, with a tag that is pulled again', 1, '', { service: `    pull_policy: always\n${LABELLED}` }],
-  ])('for a change of %s, rehearses %i times', async (_what, count, service, change) => {
+  it.each(
+    sweep(
+      [
+        ['a first label', 0, '', { service: LABELLED }],
+        ['a label', 0, LABELLED, { service: LABELLED.replace('one', 'two') }],
+        ['a label and a variable', 1, LABELLED, { version: 2 }],
+        ['a label and a job', 1, LABELLED, { script: 'echo other' }],
+        ['a label, with a tag that is pulled again', 1, '', { service: `    pull_policy: always\n${LABELLED}` }],
+      ],
+      everyNth(3),
+    ),
+  )('for a change of %s, rehearses %i times', async (_what, count, service, change) => {
     const world = await deployFirst({ settings: GATE, service });
     world.sim.world.publish('windlass-test/busybox:1', '2');
     world.sim.source.push(declare({ settings: GATE, ...change }));
@@ -369,12 +380,23 @@ describe('the gate', () => {
     expect(listRuns(world, 'backup')).toHaveLength(2);
   });
 
-  it.each([
-    ['goes on by default', 'SWARM_NODE_UNKNOWN', '', false, undefined],
-    ['holds if the store is at fault', 'ARCHIVE_NO_SPACE', '', false, 'ARCHIVE_NO_SPACE'],
-    ['holds if the stack asks for it', 'SWARM_NODE_UNKNOWN', 'safeUpdates: when-possible', false, 'SWARM_NODE_UNKNOWN'],
-    ['holds if it could be backed up before', 'SWARM_NODE_UNKNOWN', '', true, 'SWARM_NODE_UNKNOWN'],
-  ])('of a stack that cannot be backed up %s', async (_name, code, own, hadBackup, failure) => {
+  it.each(
+    sweep(
+      [
+        ['goes on by default', 'SWARM_NODE_UNKNOWN', '', false, undefined],
+        ['holds if the store is at fault', 'ARCHIVE_NO_SPACE', '', false, 'ARCHIVE_NO_SPACE'],
+        [
+          'holds if the stack asks for it',
+          'SWARM_NODE_UNKNOWN',
+          'safeUpdates: when-possible',
+          false,
+          'SWARM_NODE_UNKNOWN',
+        ],
+        ['holds if it could be backed up before', 'SWARM_NODE_UNKNOWN', '', true, 'SWARM_NODE_UNKNOWN'],
+      ],
+      everyNth(3),
+    ),
+  )('of a stack that cannot be backed up %s', async (_name, code, own, hadBackup, failure) => {
     const more = { 'fleet.yaml': `${HEAD}kind: Fleet\ndefaults: { safeUpdates: when-possible }\n` };
     const settings = `backup: { schedule: "0 3 * * *" }\n${own}\n`;
     const world = await deployFirst({ settings, more }, { hasArchive: false });

@@ -12,25 +12,31 @@ import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.t
 import { storeStorageUpdate } from '../../../src/operations/storage/track-storage.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { faultOf, never } from '../../sim/restore-world.ts';
+import { everyNth, sweep } from '../../sweep.ts';
 import { backUp, breakTarget, COMPOSE, declare, Fleet, loseNode, MOVE, STACK } from './move-to-node-fixture.ts';
 
 const ON_NEW_VOLUME = COMPOSE.replace('[data:', '[new:').replace('{ data:', '{ new:');
 
-it.each([
-  ['a move to another node', 'shop@b', declare('b', ON_NEW_VOLUME), async () => MOVE],
-  [
-    'a rename',
-    'store@a',
-    { 'stacks/shop/compose.yaml': ON_NEW_VOLUME, 'stacks/shop/stack.yaml': `${STACK}node: a\nname: store\n` },
-    async () => ({ kind: 'Move', stack: 'shop@a', target: 'store@a' }),
-  ],
-  [
-    'a recovery on another node',
-    'shop@b',
-    declare('b', ON_NEW_VOLUME),
-    async (fleet: Fleet) => ({ kind: 'Recover', stacks: ['shop@a'], archive: await backUp(fleet), node: 'b' }),
-  ],
-])('still names the data that was left behind after %s', async (_, target, files, buildRequest) => {
+it.each(
+  sweep(
+    [
+      ['a move to another node', 'shop@b', declare('b', ON_NEW_VOLUME), async () => MOVE],
+      [
+        'a rename',
+        'store@a',
+        { 'stacks/shop/compose.yaml': ON_NEW_VOLUME, 'stacks/shop/stack.yaml': `${STACK}node: a\nname: store\n` },
+        async () => ({ kind: 'Move', stack: 'shop@a', target: 'store@a' }),
+      ],
+      [
+        'a recovery on another node',
+        'shop@b',
+        declare('b', ON_NEW_VOLUME),
+        async (fleet: Fleet) => ({ kind: 'Recover', stacks: ['shop@a'], archive: await backUp(fleet), node: 'b' }),
+      ],
+    ],
+    everyNth(3),
+  ),
+)('still names the data that was left behind after %s', async (_, target, files, buildRequest) => {
   const fleet = await Fleet.deploy();
   const { world } = fleet;
   const listNamed = (stack: string) => world.ctx.deps.state.stack.storage.get(stack)?.leftBehind;
@@ -114,12 +120,17 @@ describe('a move to another node', () => {
     fleet.expectOnlyOn('b');
   });
 
-  it.each([
-    { isReverted: false, isCommitFirst: false, holds: ['restored'] },
-    { isReverted: false, isCommitFirst: true, holds: ['restored'] },
-    { isReverted: true, isCommitFirst: false, holds: [] },
-    { isReverted: true, isCommitFirst: true, holds: [] },
-  ])('holds the new copy only if a rollback is in force: %j', async ({ isReverted, isCommitFirst, holds }) => {
+  it.each(
+    sweep(
+      [
+        { isReverted: false, isCommitFirst: false, holds: ['restored'] },
+        { isReverted: false, isCommitFirst: true, holds: ['restored'] },
+        { isReverted: true, isCommitFirst: false, holds: [] },
+        { isReverted: true, isCommitFirst: true, holds: [] },
+      ],
+      everyNth(3),
+    ),
+  )('holds the new copy only if a rollback is in force: %j', async ({ isReverted, isCommitFirst, holds }) => {
     const fleet = await Fleet.deploy();
     const { sim, ctx } = fleet.world;
     const rejected = COMPOSE.replace('$PASSWORD', '$PASSWORD, RELEASE: "2"');

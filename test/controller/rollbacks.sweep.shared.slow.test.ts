@@ -7,6 +7,7 @@ import { getStack } from '../../src/app/stacks/details.ts';
 import { resumeStack, suspendStack } from '../../src/app/stacks/holds.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { MemoryForge } from '../sim/memory-forge.ts';
+import { everyNth, sweep } from '../sweep.ts';
 import { READY } from './node-fleet.ts';
 import { CRASH, env, ReleaseFleet, ROLLED_BACK, STACK, sharedCompose } from './release-fleet.ts';
 
@@ -15,10 +16,15 @@ const resume = ({ sim }: ReleaseFleet) => sim.run(resumeStack(sim.ctx, { stack: 
 const readStatus = ({ sim }: ReleaseFleet) => getStack(sim.ctx, { stack: 'shop' });
 
 describe('the hold of a restore', () => {
-  it.each([
-    ['a service', { 'shop/prod.env': env({ release: 2 }) }],
-    ['the service of a hook', { 'shop/compose.yaml': sharedCompose({ migrate: 2 }) }],
-  ])('ends with a change to %s, which is a risk and is announced', async (_, files) => {
+  it.each(
+    sweep(
+      [
+        ['a service', { 'shop/prod.env': env({ release: 2 }) }],
+        ['the service of a hook', { 'shop/compose.yaml': sharedCompose({ migrate: 2 }) }],
+      ],
+      everyNth(2),
+    ),
+  )('ends with a change to %s, which is a risk and is announced', async (_, files) => {
     const fleet = await ReleaseFleet.install();
     await fleet.stop();
     await fleet.holdAsRestored();
@@ -103,20 +109,23 @@ describe('a resume', () => {
   const suspend = ({ sim }: ReleaseFleet, untilMs = 0) =>
     sim.run(suspendStack(sim.ctx, { stack: 'shop', reason: 'looking', untilMs }));
 
-  it.each(['automatic', 'manual', 'held'])('ends a suspension and not the %s rollback beneath it', async (kind) => {
-    const fleet = await ReleaseFleet.install();
-    const { store } = fleet.sim.deps;
-    const good = store.applied('shop')?.revision;
-    if (kind === 'automatic') await fleet.release({ command: CRASH }, ROLLED_BACK);
-    else await fleet.release({ release: 2 }, READY).then(() => fleet.rollBack(kind === 'held'));
-    await suspend(fleet);
-    await fleet.until({ shop: 'Unknown Suspended' });
-    expect(await resume(fleet)).toMatchObject({ lifted: [{ kind: 'suspended' }], remains: 'rollback' });
-    await fleet.until({ shop: ROLLED_BACK });
-    expect(store.applied('shop')?.revision).toBe(good);
-    expect(await resume(fleet)).toEqual({ stack: 'shop', lifted: [], endsRollback: true });
-    expect(fleet.sim.deps.state.stack.resumedRollbacks.get('shop')).not.toBeNull();
-  });
+  it.each(sweep(['automatic', 'manual', 'held'], everyNth(3)))(
+    'ends a suspension and not the %s rollback beneath it',
+    async (kind) => {
+      const fleet = await ReleaseFleet.install();
+      const { store } = fleet.sim.deps;
+      const good = store.applied('shop')?.revision;
+      if (kind === 'automatic') await fleet.release({ command: CRASH }, ROLLED_BACK);
+      else await fleet.release({ release: 2 }, READY).then(() => fleet.rollBack(kind === 'held'));
+      await suspend(fleet);
+      await fleet.until({ shop: 'Unknown Suspended' });
+      expect(await resume(fleet)).toMatchObject({ lifted: [{ kind: 'suspended' }], remains: 'rollback' });
+      await fleet.until({ shop: ROLLED_BACK });
+      expect(store.applied('shop')?.revision).toBe(good);
+      expect(await resume(fleet)).toEqual({ stack: 'shop', lifted: [], endsRollback: true });
+      expect(fleet.sim.deps.state.stack.resumedRollbacks.get('shop')).not.toBeNull();
+    },
+  );
 
   it("ends a suspension and not a restore's hold beneath it", async () => {
     const fleet = await ReleaseFleet.install();
